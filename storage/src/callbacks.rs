@@ -1,4 +1,4 @@
-//! Calls registered functions when a timestamp rises, such as the one up to which records can be read.
+//! Calls registered callbacks when a timestamp, such as the watermark, advances.
 
 use std::sync::{Arc, Weak};
 
@@ -13,7 +13,7 @@ type CallbackList = Vec<(u64, Arc<OnWatermark>)>;
 #[derive(Default)]
 struct State {
     next_id: u64,
-    /// Running calls share the list and hold no lock. A change during a call copies the list.
+    /// Copy-on-write, so that callbacks run without the lock.
     list: Arc<CallbackList>,
 }
 
@@ -44,8 +44,8 @@ impl std::fmt::Debug for Callbacks {
     }
 }
 
-/// Unregisters a function when it is dropped, for example that of
-/// [`Store::on_watermark`](crate::Store::on_watermark). A running call may still finish.
+/// Unregisters a callback, such as one passed to [`Store::on_watermark`](crate::Store::on_watermark), when
+/// dropped. A call in progress may still finish.
 #[derive(Debug)]
 #[must_use = "the function is unregistered when this is dropped"]
 pub struct WatermarkGuard {

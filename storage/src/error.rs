@@ -23,7 +23,7 @@ pub enum Error {
     /// The store is open only for reading.
     #[error("the store is open for reading only")]
     ReadOnly,
-    /// The store gets its records from the capture, so it takes no binlogs.
+    /// The store is fed by capture from TiKV, so it accepts no binlogs.
     #[error("the store contains changes that were captured from TiKV, and takes no binlogs from TiDB")]
     Captured,
     /// The caller passed an invalid write.
@@ -32,7 +32,7 @@ pub enum Error {
         /// What is invalid.
         problem: String,
     },
-    /// A write contradicts an earlier one: the same transaction has another payload, commit_ts or outcome.
+    /// A write contradicts an earlier one: the same transaction has a different payload, commit_ts or outcome.
     #[error("transaction {start_ts}: {problem}")]
     Conflict {
         /// The start_ts of the transaction.
@@ -89,7 +89,7 @@ pub enum Error {
         /// The oracle's last known timestamp.
         oracle_ts: CommitTs,
     },
-    /// The schema object is already stored with other content.
+    /// The schema object is already stored with different content.
     #[error("schema object kind {kind} id {id} version {version} is already stored with other content")]
     SchemaConflict {
         /// The kind of object.
@@ -107,7 +107,7 @@ pub enum Error {
         /// What is wrong with the bytes.
         problem: String,
     },
-    /// The write-ahead log is corrupt before its end. The store has deleted nothing.
+    /// The write-ahead log is corrupt somewhere other than at its tail. The store has deleted nothing.
     #[error(
         "the write-ahead log is corrupt: {message}. Commits up to {complete_through} are safe. Later commits (seen up to {highest_commit}) \
          and unresolved prewrites may be lost. Replace the data directory with a copy; or move it away, start with an empty one, \
@@ -116,7 +116,7 @@ pub enum Error {
     CorruptWal {
         /// RocksDB's message, with the file.
         message: String,
-        /// Commits at or below this commit_ts are safe, because they are in files.
+        /// Commits at or below this commit_ts are safe, because their records are flushed.
         complete_through: CommitTs,
         /// The largest commit_ts that is still readable; at least `complete_through`.
         highest_commit: CommitTs,

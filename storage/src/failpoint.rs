@@ -7,7 +7,7 @@ use std::sync::Arc;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum FailPoint {
-    /// After each fragment of a large prewrite, except the last one, is in the write-ahead log.
+    /// After a fragment of a large prewrite is written to the write-ahead log. Not hit for the last fragment.
     AfterFragment,
     /// Before a batch of writes is stored.
     BeforeBatch,
@@ -21,9 +21,9 @@ pub enum FailPoint {
     BeforeLogFlush,
     /// After `log` is flushed, before the prewrites of its records are deleted.
     AfterLogFlush,
-    /// After large prewrites are deleted, before small ones and commits (the entries of bundles) are.
+    /// Between the deletion of large prewrites and the deletion of bundle entries (small prewrites and commits).
     BeforeBundleDeletions,
-    /// After the entries of bundles are deleted, before the outcomes in the column family `commit` are.
+    /// Between the deletion of bundle entries and the deletion of markers in the column family `commit`.
     BeforeMarkerDeletions,
     /// After all deletions, before the other column families are flushed.
     BeforeOtherFlushes,

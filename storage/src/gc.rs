@@ -1,8 +1,8 @@
 //! Deletes old records.
 //!
-//! GC first stores the safe point, the commit_ts up to which it deletes. From then on, reads at or below it
-//! fail, so no reader sees a range of which only a part is left. Then GC deletes files of the column family
-//! `log`, but not those that also hold newer records. When such a file reaches the age
+//! GC first stores the safe point, the commit_ts up to which it deletes. From then on, reads at or below the
+//! safe point fail, so no reader sees a partly deleted range. Then GC deletes files of the column family `log`,
+//! but not those that also hold newer records. When such a file reaches the age
 //! [`crate::Tuning::rewrite_after`], RocksDB rewrites it without the expired records.
 //!
 //! [`crate::Store::gc_schema`] deletes old schema objects, since only the caller knows which of them are
@@ -19,8 +19,9 @@ use crate::shared::Shared;
 use crate::stored_gaps::{self, StoredGaps};
 use crate::write::queue::WriterCommand;
 
-/// Raises the safe point to `target`, but not above the watermark, and returns it. If drainers have read only
-/// up to `read_through`, records the deleted range above that as a gap.
+/// Raises the safe point to `target`, but not above the watermark, and returns the resulting safe point. If
+/// `read_through` is set, drainers have read only that far, and the deleted range above it is recorded as a
+/// gap.
 pub(crate) fn gc(
     shared: &Shared,
     target: CommitTs,
@@ -56,7 +57,7 @@ pub(crate) fn gc(
     Ok(safe_point)
 }
 
-/// Records a gap durably: another pump received the binlogs of `range` while it used this pump's name.
+/// Durably records `range` as a gap, because another pump received its binlogs under this pump's name.
 pub(crate) fn record_gap_of_other_pump(shared: &Shared, range: Range) -> Result<(), Error> {
     record_gap(shared, meta::OF_OTHER_PUMP, |gaps| &mut gaps.of_other_pump, range)
 }

@@ -14,10 +14,10 @@ pub(crate) struct StoreIdentity {
     pub(crate) cluster_id: ClusterId,
     pub(crate) node_id: NodeId,
     pub(crate) uuid: StoreUuid,
-    /// How often the store was opened for writing.
+    /// How many times the store was opened for writing.
     pub(crate) incarnation: u64,
-    /// If the store gets its records from the capture: the commit_ts after which it does. Earlier records come
-    /// from binlogs.
+    /// The commit_ts at which the store switched to capture, if it did. Records up to this commit_ts come from
+    /// binlogs.
     pub(crate) captured_after: Option<CommitTs>,
     /// The format of the directory, see [`meta::FORMAT`].
     format: u32,
@@ -82,15 +82,15 @@ impl StoreIdentity {
         }
     }
 
-    /// Makes this the identity of a store that gets its records above `after` from the capture.
+    /// Adds the entries to `batch` that switch the store to capture for records above `after`.
     pub(crate) fn put_captured_after(&self, after: CommitTs, batch: &mut Batch<'_>) {
         let captured = StoreIdentity { captured_after: Some(after), ..self.clone() };
         batch.put(Cf::Meta, meta::STAMP, &checked::encode(&captured.stamp().encode()));
         batch.put(Cf::Meta, meta::CAPTURED_AFTER, &checked::encode(&meta::encode_number(after.raw())));
     }
 
-    /// Reads the identity, or creates it in a new store. Also counts the incarnation, and raises the format
-    /// to that of this version.
+    /// Reads the identity, or creates it in a new store. Also increments the incarnation, and upgrades the
+    /// format to the current one.
     pub(crate) fn open(db: &Db, dir: &Path, options: &Options) -> Result<Self, Error> {
         let mut batch = db.batch(256);
         let mut identity = match StoreIdentity::read(db, dir) {

@@ -42,8 +42,8 @@
 //! # Captured records
 //!
 //! Instead of binlogs, a store can contain records that the pump captures from TiKV: see
-//! [`Store::switch_to_capture`] and [`CaptureWriter`]. They are already complete and in order. The pump can capture
-//! them again, so they are not synced one by one.
+//! [`Store::switch_to_capture`] and [`CaptureWriter`]. Captured records arrive complete and in order. They are
+//! not synced individually, because the pump can capture them again after a crash.
 //!
 //! # On the disk
 //!

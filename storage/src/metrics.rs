@@ -24,7 +24,7 @@ counters! {
     batches,
     /// Bytes of these batches.
     batch_bytes,
-    /// Writes with a result, success or error.
+    /// Completed writes, whether they succeeded or failed.
     writes,
     /// Payload bytes of all new prewrites.
     payload_bytes,

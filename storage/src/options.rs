@@ -15,18 +15,18 @@ pub struct Options {
     pub cluster_id: ClusterId,
     /// The pump that the store belongs to.
     pub node_id: NodeId,
-    /// Measures the age of prewrites and the time of syncs.
+    /// Measures the age of prewrites and the duration of syncs.
     pub clock: ClockHandle,
     /// The last known timestamp of the cluster's oracle. Later, [`Store::offer_ts`](crate::Store::offer_ts)
     /// raises it. Tests and benchmarks without an oracle set [`CommitTs::MAX`]: the store then trusts the
     /// commit_ts of every commit. Default: zero, which means unknown.
     pub oracle_ts: CommitTs,
-    /// How long the caller keeps records before it deletes them with [`Store::gc`](crate::Store::gc), which
-    /// it must call at least once an hour. The store uses this only for
+    /// How long the caller keeps records before deleting them with [`Store::gc`](crate::Store::gc). The caller
+    /// must run GC at least once an hour. The store uses the retention only to derive
     /// [`Tuning::rewrite_after`](field@Tuning::rewrite_after). Default: 7 days.
     pub retention: Retention,
-    /// Whether the store syncs a batch before it acknowledges the writes. `false` is unsafe: a power failure
-    /// loses acknowledged writes, but a crash of the process does not. Default: `true`.
+    /// Whether the store syncs a batch before it acknowledges the writes. With `false`, acknowledged writes
+    /// survive a process crash, but not a power failure. Default: `true`.
     pub sync: bool,
     /// Settings that only benchmarks and tests change.
     pub tuning: Tuning,
@@ -52,9 +52,10 @@ impl Options {
 pub struct Tuning {
     /// Flush `log` to a file after this many bytes of records, counted before compression. Default: 64 MiB.
     pub log_file_bytes: usize,
-    /// Flush the memtables of prewrites and commits after this many bytes, even if no `log` file is due,
-    /// because an old transaction has no outcome yet. When a `log` file is flushed anyway, half of this is
-    /// enough. A restart replays about this much of the write-ahead log. Default: 160 MiB.
+    /// Flush the memtables of prewrites and commits after this many bytes, even if no `log` file is due (as
+    /// when an unresolved transaction holds the watermark back). If `log` is being flushed anyway, the
+    /// threshold is half this value. A restart replays about this much of the write-ahead log. Default: 160
+    /// MiB.
     pub prewrite_flush_bytes: usize,
     /// The size of the cache for payloads of new prewrites. When a transaction commits and its payload is not
     /// cached, the store reads it back. Default: 32 MiB.
@@ -62,15 +63,15 @@ pub struct Tuning {
     /// The size of a fragment. Between two fragments of a large transaction, the store commits small writes.
     /// Default: 1 MiB.
     pub fragment_bytes: usize,
-    /// The size limit of a batch. Prewrites of more than half of it are written one fragment at a time.
+    /// The size limit of a batch. Prewrites larger than half this size are written one fragment at a time.
     /// Default: 8 MiB.
     pub batch_bytes: usize,
-    /// How many transactions the store tracks: those that readers cannot get yet, and those that are gaps.
-    /// Each takes about 250 bytes of memory. At the limit the store refuses prewrites, usually with
+    /// The maximum number of tracked transactions: those above the watermark, plus those that became gaps. Each
+    /// takes about 250 bytes of memory. At the limit the store refuses prewrites, usually with
     /// [`Error::WatermarkStuck`](crate::Error::WatermarkStuck). Default: 8 million.
     pub max_tracked_transactions: usize,
-    /// How often to write captured records to a file, at least. After a crash, the pump captures again what was
-    /// not in a file. Default: 5 minutes.
+    /// The longest time between two flushes of captured records. After a crash, the pump captures the unflushed
+    /// records again. Default: 5 minutes.
     pub captured_flush_interval: Duration,
     /// The age at which RocksDB rewrites a `log` file without its purged records. GC deletes most files
     /// before that age. Only files that also hold newer records are left. Default: the retention plus an
@@ -86,14 +87,14 @@ pub struct Tuning {
 }
 
 impl Tuning {
-    /// The setting, or its default for this retention.
+    /// Returns the configured `rewrite_after`, or the default for `retention`.
     pub(crate) fn rewrite_after(&self, retention: Retention) -> Duration {
         self.rewrite_after.unwrap_or_else(|| retention.saturating_add((retention / 8).max(MIN_TIME_FOR_GC)))
     }
 }
 
-/// How long GC has to delete expired files before RocksDB rewrites the others. This is enough for three runs
-/// of GC, one an hour, of which one may fail.
+/// The minimum time between the expiry of a file and its rewrite by RocksDB, so that GC can delete the file
+/// first. It covers three hourly GC runs, one of which may fail.
 const MIN_TIME_FOR_GC: Duration = Duration::from_secs(3 * 3600);
 
 impl Default for Tuning {

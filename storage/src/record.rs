@@ -41,12 +41,12 @@ pub enum Write {
     Prewrite(Prewrite),
     /// A transaction has committed.
     Commit(Commit),
-    /// Like `Commit`, for a commit that the pump has found out itself. If the commit is too late, it fails
-    /// with [`Error::LateCommit`] and changes nothing: the prewrite still waits for an outcome.
+    /// Like `Commit`, for a commit that the pump discovered itself. If the commit is too late, it fails with
+    /// [`Error::LateCommit`] and changes nothing: the prewrite still waits for an outcome.
     CommitUnlessLate(Commit),
     /// A transaction has rolled back.
     Rollback(StartTs),
-    /// Nobody can find out the outcome of a prewrite any more. The prewrite becomes a gap, unless the outcome
+    /// The outcome of a prewrite can no longer be determined. The prewrite becomes a gap, unless the outcome
     /// arrives after all.
     OutcomeLost {
         /// The start_ts of the transaction.
@@ -66,7 +66,7 @@ pub type WriteResult = Result<(), Error>;
 
 /// Receives the results of writes, all results of a batch in one call.
 pub trait WriteCallback: Send + Sync {
-    /// Is called with the token and the result of each write, exactly once. It must not block, because the
+    /// Receives the token and the result of each write, exactly once per write. It must not block, because the
     /// writer thread calls it.
     fn completed(&self, results: Vec<(u64, WriteResult)>);
 }
@@ -78,7 +78,7 @@ pub struct Unresolved {
     pub start_ts: StartTs,
     /// Whether it has a [primary key](crate::Store::primary_key).
     pub has_key: bool,
-    /// The time since the prewrite arrived, or since the store was opened if it arrived before.
+    /// The time since the prewrite arrived. For a recovered prewrite, the time since the store was opened.
     pub age: Duration,
     /// Whether the prewrite arrived before the store was opened.
     pub recovered: bool,
@@ -91,12 +91,12 @@ pub struct Unresolved {
 /// starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SchemaRelevance {
-    /// The reader may need this version. It is after the start, or only a little before.
+    /// The reader may need this version. The version is after the reader's start, or shortly before it.
     MayBeNeeded,
-    /// The version is before the start. The reader needs it only if it is the last such version of the
-    /// object.
+    /// The version is before the reader's start. It is needed only if it is the object's last version before
+    /// that start.
     NeededIfLast,
-    /// The version is before the start, and drops the object. The reader does not need it.
+    /// The version is before the reader's start, and drops the object. The reader does not need it.
     NotNeeded,
 }
 
@@ -107,14 +107,14 @@ pub struct SchemaEntry {
     pub kind: u8,
     /// The id of the object. Objects of different kinds can have the same id.
     pub id: i64,
-    /// The schema version from which on the object has this content.
+    /// The first schema version in which the object has this content.
     pub schema_version: SchemaVersion,
     /// The content, which the store does not interpret.
     pub value: Bytes,
 }
 
-/// A prewrite, commit or record that the store has under a timestamp, for people who debug. Large payloads
-/// are cut off after about 4 MiB.
+/// A prewrite, commit or record that the store has under a timestamp, for debugging. Large payloads are cut off
+/// after about 4 MiB.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LookupResult {

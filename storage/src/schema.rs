@@ -1,5 +1,5 @@
-//! Stores schema objects (definitions of tables and the like) and small named values of the caller. They
-//! change rarely, so each write syncs the disk.
+//! Stores schema objects (definitions of tables and the like) and small caller-defined values. They change
+//! rarely, so each write syncs the disk.
 
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;
@@ -109,7 +109,7 @@ pub(crate) fn gc(
     Ok(deleted)
 }
 
-/// Calls `visitor` for every entry above `after`, with whether a reader needs the entry.
+/// Calls `visitor` for every entry above `after`. The second argument says whether a reader needs the entry.
 fn visit_with_need(
     shared: &Shared,
     after: SchemaVersion,

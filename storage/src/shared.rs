@@ -20,9 +20,10 @@ use crate::write::bundles::Bundles;
 use crate::write::queue::Queue;
 use crate::{Error, Tuning};
 
-/// How often to log wrong timestamps: after a fault of the oracle, every commit can have one.
+/// The minimum time between log messages about bad timestamps. After an oracle fault, every commit may have a
+/// bad timestamp.
 const WARNING_INTERVAL: Duration = Duration::from_secs(1);
-/// How far a commit may be above the oracle's last known timestamp without a log message. A short time is
+/// How far a commit may be above the oracle's last known timestamp without a log message. A small lead is
 /// normal: a commit can arrive before the pump fetches the next timestamp.
 const MAX_MILLIS_AHEAD: u64 = 60_000;
 
@@ -34,18 +35,18 @@ pub(crate) struct Shared {
     pub(crate) sync: bool,
     pub(crate) clock: ClockHandle,
     pub(crate) queue: Queue,
-    /// Do not lock this during I/O.
+    /// Do not hold this lock during I/O.
     pub(crate) pairing: Mutex<Pairing>,
-    /// Do not lock this during I/O. Lock `pairing` first if you need both.
+    /// Do not hold this lock during I/O. Lock `pairing` first if you need both.
     pub(crate) bundles: Mutex<Bundles>,
     pub(crate) watermark_callbacks: Arc<Callbacks>,
     /// Called when commits arrive whose commit_ts is above the last known timestamp of the oracle.
     pub(crate) ahead_callbacks: Arc<Callbacks>,
     pub(crate) health: Health,
     pub(crate) counters: Counters,
-    /// Keeps two threads from changing schema objects at once.
+    /// Serializes changes to schema objects.
     pub(crate) schema_lock: Mutex<()>,
-    /// Keeps two threads from deleting old records or changing the stored gaps at once.
+    /// Serializes GC and changes to the stored gaps.
     pub(crate) gc_lock: Mutex<()>,
     /// Records that a read-only store has recovered in memory. `None` if the store is open for writing.
     pub(crate) recovered_records: Option<RecoveredRecords>,

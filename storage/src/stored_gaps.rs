@@ -1,4 +1,4 @@
-//! Keeps ranges in which records may be missing (gaps), if the reason is not a single transaction.
+//! Tracks the gaps (ranges in which records may be missing) that are not caused by a single transaction.
 //!
 //! These gaps are stored in the column family `meta`. The gaps of single transactions, such as late commits,
 //! are in [`Pairing`](crate::pairing::Pairing).
@@ -31,8 +31,7 @@ impl StoredGaps {
         })
     }
 
-    /// The gaps for readers. At or below the safe point, these are only the ranges that GC deleted before
-    /// every drainer had read them.
+    /// The gaps to report to readers. Gaps at or below the safe point are omitted, except those in `purged_unread`.
     pub(crate) fn gaps(&self, safe_point: CommitTs) -> Vec<Gap> {
         let purged_unread = self.purged_unread.iter().map(|range| (range, GapReason::Purged));
         let of_other_pump = self.of_other_pump.iter().map(|range| (range, GapReason::OtherPump));
@@ -42,7 +41,7 @@ impl StoredGaps {
     }
 }
 
-/// Adds a range to a sorted list, and joins the ranges that touch.
+/// Adds a range to a sorted list, and merges overlapping or adjacent ranges.
 pub(crate) fn add(ranges: &mut Vec<Range>, range: Range) {
     if range.is_empty() {
         return;

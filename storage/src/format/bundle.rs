@@ -9,19 +9,19 @@
 //! 12 extension ‖ directory ‖ body
 //! ```
 //!
-//! The directory consists of varints (seven bits a byte, lowest bits first):
+//! The directory consists of varints (LEB128):
 //!
 //! 1. the number of prewrites, and the number of commits;
 //! 2. for each prewrite, its start_ts;
 //! 3. for each commit, its start_ts, the difference between commit_ts and start_ts, and the number of its
 //!    extra bytes.
 //!
-//! Each start_ts is stored as the difference to the one before it, with the sign in the lowest bit. The first
-//! prewrite and the first commit store the difference to 0.
+//! Each start_ts is stored as a zigzag-encoded delta from the previous one. The deltas of the first prewrite
+//! and of the first commit are relative to 0.
 //!
 //! The body is [`packed`]. It holds a length u32 and a [`record`](super::record) for each prewrite, and then
-//! the extra bytes of all commits. If it would be empty, it is omitted. The body has a checksum of its own:
-//! if it is corrupt, the directory still says which transactions it contained.
+//! the extra bytes of all commits. An empty body is omitted. The body has its own checksum, so the directory
+//! still lists the transactions if the body is corrupt.
 //!
 //! In format 1 there are no commits. The field at offset 8 is the number of prewrites, and the directory
 //! holds each start_ts as u64.
@@ -101,7 +101,7 @@ impl BundleBuilder {
         self.extras.extend_from_slice(extra);
     }
 
-    /// About how many bytes were added, before compression.
+    /// The approximate size of the bundle so far, before compression.
     pub(crate) fn bytes(&self) -> usize {
         self.body.len() + self.extras.len() + self.commits.bytes.len()
     }

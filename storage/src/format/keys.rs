@@ -43,7 +43,7 @@ impl PendingKey {
     }
 }
 
-/// The number of a bundle: one entry with many small prewrites and commits. Numbers only rise.
+/// The sequence number of a bundle, which is one entry with many small prewrites and commits. Ids only increase.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct BundleId(pub(crate) u64);
 
@@ -145,8 +145,8 @@ impl LogKey {
         Ok(decoded)
     }
 
-    /// Decodes only the commit_ts; `None` if the key is too short. For the compaction filter, which keeps
-    /// unreadable keys.
+    /// Decodes only the commit_ts; `None` if the key is too short. The compaction filter uses this function,
+    /// and keeps keys that it cannot decode.
     pub(crate) fn commit_ts_of(key: &[u8]) -> Option<CommitTs> {
         Reader(key).u64().ok().map(CommitTs::new)
     }
@@ -160,7 +160,7 @@ pub(crate) struct SchemaKey {
     pub(crate) version: SchemaVersion,
 }
 
-/// Encodes a signed number so that the bytes have the order of the numbers: it flips the sign bit.
+/// Flips the sign bit, so that the encoded bytes sort in numeric order.
 fn encode_ordered(value: i64) -> [u8; 8] {
     (value.cast_unsigned() ^ (1 << 63)).to_be_bytes()
 }

@@ -24,7 +24,7 @@ impl PrewriteLocation {
     }
 }
 
-/// Where a commit marker is, the entry that says when the transaction committed.
+/// Where a commit marker is stored. The marker holds the transaction's commit_ts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MarkerLocation {
     /// In the column family `commit`, under a key of its own.

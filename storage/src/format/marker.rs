@@ -9,8 +9,8 @@
 //! 16 extension ‖ extra
 //! ```
 //!
-//! Lost outcome: nobody can tell any more whether the transaction committed. If it did, its commit_ts is in a
-//! range. `commit_ts` is the end of this range, and `extra` holds its start as u64.
+//! A lost outcome means that it can no longer be determined whether the transaction committed. Its marker
+//! stores the range of possible commit timestamps: the end in `commit_ts`, and the start in `extra`, as u64.
 
 use binlog_types::{CommitTs, Range};
 use bytes::Bytes;

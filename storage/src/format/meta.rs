@@ -14,8 +14,8 @@ use super::reader::Reader;
 /// 3. Commits are in `bundle`, too.
 pub(crate) const FORMAT: u32 = 3;
 
-/// A required feature: the records come from the capture, not from binlogs. Earlier versions would let readers
-/// skip records that are missing after a crash.
+/// Required feature: the records are captured from TiKV, not built from binlogs. Earlier versions must not open
+/// such a store: after a crash, their readers would silently skip missing records.
 pub(crate) const CAPTURED: u64 = 1;
 
 /// The required features that this version knows.
@@ -33,7 +33,7 @@ pub(crate) const CAPTURED_AFTER: &[u8] = b"captured-after";
 pub(crate) const NOT_CAPTURED: &[u8] = b"not-captured";
 pub(crate) const SCHEMA_COMPLETE: &[u8] = b"schema-complete";
 
-/// The key of a value that the caller of the store has named.
+/// The key of a caller-defined value.
 pub(crate) fn user_key(name: &str) -> Vec<u8> {
     [b"user/", name.as_bytes()].concat()
 }
@@ -44,9 +44,9 @@ pub(crate) fn user_key(name: &str) -> Vec<u8> {
 pub(crate) struct Stamp {
     /// The format of the directory, see [`FORMAT`].
     pub(crate) format: u32,
-    /// Features that a reader need not know, one bit for each.
+    /// Bit mask of features that a reader may ignore.
     pub(crate) ignorable_features: u64,
-    /// Features that a reader must know, one bit for each.
+    /// Bit mask of features that a reader must support.
     pub(crate) required_features: u64,
     pub(crate) uuid: StoreUuid,
     pub(crate) cluster_id: u64,

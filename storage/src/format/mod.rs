@@ -1,4 +1,4 @@
-//! Encodes and decodes the keys and values of the store. No other folder knows their bytes.
+//! Encodes and decodes the keys and values of the store. No other module depends on the byte layout.
 //!
 //! Every value starts with a format version. A reader refuses versions that it does not know. Within one
 //! format, a later version can put an *extension* after the fixed header, which older readers skip. All
@@ -24,7 +24,7 @@ pub(crate) mod packed;
 mod reader;
 pub(crate) mod record;
 
-/// The CRC-32 of a value, which is stored in the value itself: the bytes `before` and `after` it.
+/// Computes the CRC-32 of a value from the bytes `before` and `after` its checksum field.
 fn checksum(before: &[u8], after: &[u8]) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(before);

@@ -1,7 +1,7 @@
 //! Compresses the values in `pending`, and the body of a [`bundle`](super::bundle).
 //!
-//! RocksDB does not compress the write-ahead log. The store compresses the values itself, before it writes
-//! them: once, and the small prewrites of a batch together.
+//! RocksDB's compression of the write-ahead log is off. Instead, the store compresses each value once, before
+//! writing it. The small prewrites of a batch are compressed together.
 //!
 //! ```text
 //! 0  format u8 = 2     1 is an uncompressed `record`, which earlier versions wrote
@@ -32,7 +32,7 @@ const ZSTD_LEVEL: i32 = 1;
 /// longest key with the largest fragment.
 const MAX_BODY_LEN: usize = 256 << 20;
 
-/// Compresses values. Keeps zstd's state and the output buffer for the next value.
+/// Compresses values. Reuses the zstd context and the output buffer.
 pub(crate) struct Compressor {
     context: CCtx<'static>,
     out: Vec<u8>,

@@ -1,4 +1,4 @@
-//! Reads integers from the start of a byte slice, and fails at its end.
+//! Reads integers from a byte slice, with bounds checks.
 
 use super::FormatError;
 
@@ -40,8 +40,7 @@ impl<'a> Reader<'a> {
         Ok(i64::from_be_bytes(self.array()?))
     }
 
-    /// Reads a number of seven bits a byte, lowest bits first. The top bit of a byte says that another one
-    /// follows.
+    /// Reads an unsigned LEB128 varint.
     pub(crate) fn varint(&mut self) -> Result<u64, FormatError> {
         let mut value = 0;
         for shift in (0..u64::BITS).step_by(7) {

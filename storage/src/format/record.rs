@@ -48,7 +48,7 @@ pub(crate) struct Header {
 }
 
 impl Header {
-    /// The fragment that this describes.
+    /// Builds the fragment that this header describes.
     pub(crate) fn fragment(
         self,
         commit_ts: CommitTs,
@@ -110,7 +110,7 @@ pub(crate) fn encode(header: &Header, attachment: &[u8], payload: &[u8], out: &m
     out.extend_from_slice(payload);
 }
 
-/// Decodes a value into a copy, and verifies both checksums.
+/// Verifies both checksums, and returns an owned copy of the decoded value.
 pub(crate) fn decode(value: &[u8]) -> Result<DecodedFragment, FormatError> {
     let (header, attachment, payload) = verify(value)?;
     Ok(DecodedFragment {

@@ -15,7 +15,7 @@ pub(crate) enum PrewriteAction {
 /// What to do with a commit.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum CommitAction {
-    /// Store a marker of the commit. If `replaces_lost`, delete the marker that called the outcome lost.
+    /// Store a marker of the commit. If `replaces_lost`, delete the transaction's lost-outcome marker.
     Store {
         replaces_lost: bool,
     },
@@ -28,7 +28,7 @@ pub(crate) enum CommitAction {
 /// What to do with a commit at or below the watermark.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum OldCommitAction {
-    /// The client has repeated the commit. If it has repeated the prewrite, too, delete that prewrite.
+    /// The commit is a duplicate. If the client also resent the prewrite, delete that copy.
     Repeated { prewrite: Option<PrewriteLocation> },
     /// Store the marker of a late commit, and refuse the commit.
     RefuseLate,
@@ -38,7 +38,7 @@ pub(crate) enum OldCommitAction {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum RollbackAction {
     DeletePrewrite(PrewriteLocation),
-    /// Delete the prewrite, and the marker that says that the outcome is lost.
+    /// Delete the prewrite and its lost-outcome marker.
     DeletePrewriteAndMarker(PrewriteLocation),
     NoPrewrite,
 }

@@ -70,7 +70,7 @@ impl Pairing {
         extra: ShortExtra,
         marker_location: MarkerLocation,
     ) -> Result<CommitAction, Error> {
-        // Most commits belong to a prewrite without an outcome. They need no lookup in the large maps of
+        // Fast path: most commits match an unresolved prewrite, and need no lookup in the large maps of
         // committed transactions.
         if !self.unresolved.contains_key(&start_ts)
             && let Some(result) = self.repeated_commit(start_ts, commit_ts)
@@ -81,7 +81,8 @@ impl Pairing {
             return Ok(CommitAction::LookIntoLog);
         }
         let unresolved = self.take_unresolved(start_ts).map(|unresolved| unresolved.info);
-        // A lost outcome can still arrive. No reader has passed its commit_ts, so it replaces the gap.
+        // A commit can still arrive after its outcome was declared lost. No reader has passed its commit_ts, so
+        // the commit replaces the gap.
         let lost = self.lost_outcomes.remove(&start_ts).map(|lost| lost.info);
         let replaces_lost = lost.is_some();
         let kind = unresolved.or(lost).map_or(RecordKind::MissingPrewrite, RecordKind::Transaction);
@@ -89,7 +90,7 @@ impl Pairing {
         Ok(CommitAction::Store { replaces_lost })
     }
 
-    /// The result for a commit of a transaction that has committed before; `None` if it has not.
+    /// Handles a second commit of the same transaction. Returns `None` if no earlier commit is known.
     fn repeated_commit(&self, start_ts: StartTs, commit_ts: CommitTs) -> Option<Result<CommitAction, Error>> {
         let gap_commit_ts = || self.gap_commit_starts.get(&start_ts).copied();
         let earlier_ts = self.commit_ts_of(start_ts).or_else(gap_commit_ts)?;
@@ -132,7 +133,8 @@ impl Pairing {
     pub(crate) fn add_fake(&mut self, ts: CommitTs) -> Result<CommitAction, Error> {
         let start_ts = StartTs::from(ts.ts());
         if ts <= self.watermark || self.commit_ts_of(start_ts) == Some(ts) {
-            // A fake binlog only shows readers how far the stream is. The watermark shows this already.
+            // A fake binlog only reports progress to readers. The watermark or an earlier fake binlog already
+            // does that.
             return Ok(CommitAction::AlreadyStored);
         }
         if self.knows(start_ts) {
@@ -163,15 +165,15 @@ impl Pairing {
         }
     }
 
-    /// Turns an unresolved prewrite into a gap, because nobody can tell any more whether it committed. If it
-    /// did, its commit_ts is not above `through`. The watermark no longer waits for the prewrite.
+    /// Turns an unresolved prewrite into a gap, because its outcome can no longer be determined. `through` is
+    /// an upper bound on its commit_ts. The watermark no longer waits for the prewrite.
     pub(crate) fn lose_outcome(&mut self, start_ts: StartTs, through: CommitTs) -> LostOutcomeAction {
         let Some(UnresolvedPrewrite { mut info, .. }) = self.take_unresolved(start_ts) else {
             return LostOutcomeAction::NoPrewrite;
         };
         self.release_payload(&info);
         info.cached_payload = None;
-        // The transaction cannot have committed at or below the watermark, which waited for it.
+        // The watermark has waited for this transaction, so its commit_ts can only be above the watermark.
         let range = Range { after: CommitTs::from(start_ts.ts()).max(self.watermark), through };
         if range.through <= range.after {
             return LostOutcomeAction::DeletePrewrite(info.location);

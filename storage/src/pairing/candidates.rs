@@ -1,4 +1,4 @@
-//! Keeps the next possible positions of the watermark, the commit_ts up to which the stream is complete.
+//! Tracks the timestamps to which the watermark may advance next. The stream is complete up to the watermark.
 
 use std::collections::VecDeque;
 
@@ -7,14 +7,14 @@ use binlog_types::CommitTs;
 /// How many candidates are kept while the watermark cannot move.
 pub(super) const MAX_CANDIDATES: usize = 64 << 10;
 
-/// Timestamps to which the watermark may move, each with the number of a prewrite. The watermark can move to
-/// a timestamp once all prewrites with smaller numbers are resolved.
+/// Timestamps to which the watermark may move, each paired with a prewrite's arrival number. The watermark can
+/// move to a timestamp once all prewrites with smaller numbers are resolved.
 #[derive(Debug)]
 pub(super) struct Candidates {
-    /// Sorted by number and also by timestamp. A candidate with a larger number but a smaller timestamp than
-    /// another one is useless.
+    /// Ascending in both number and timestamp. A candidate is useless if another has a smaller number and a
+    /// larger timestamp.
     queue: VecDeque<(u64, CommitTs)>,
-    /// The largest timestamp to which the watermark could move so far.
+    /// The largest candidate timestamp that no longer waits for any prewrite.
     reached: CommitTs,
 }
 
@@ -28,7 +28,7 @@ impl Candidates {
         self.queue.back().map_or(self.reached, |(_, ts)| *ts)
     }
 
-    /// Adds a candidate, unless another one has a larger timestamp.
+    /// Adds a candidate, unless `ts` is at or below the newest candidate.
     pub(super) fn add(&mut self, number: u64, ts: CommitTs) {
         if ts <= self.newest() {
             return;
@@ -48,15 +48,15 @@ impl Candidates {
         }
     }
 
-    /// Adds a timestamp to which the watermark can move at once.
+    /// Adds a timestamp to which the watermark can move immediately.
     pub(super) fn add_reached(&mut self, ts: CommitTs) {
         self.reached = self.reached.max(ts);
         let reached = self.reached;
         while self.queue.pop_front_if(|(_, candidate)| *candidate <= reached).is_some() {}
     }
 
-    /// Removes the candidates to which the watermark can now move, and returns the largest timestamp so far.
-    /// `oldest_unresolved` is the number of the oldest unresolved prewrite.
+    /// Removes the candidates to which the watermark can now move, and returns the largest timestamp reached so
+    /// far. `oldest_unresolved` is the number of the oldest unresolved prewrite.
     pub(super) fn take_reached(&mut self, oldest_unresolved: u64) -> CommitTs {
         while let Some((_, ts)) = self.queue.pop_front_if(|(number, _)| *number <= oldest_unresolved) {
             self.reached = ts;

@@ -9,19 +9,19 @@
 //! prewrite was acknowledged:
 //!
 //! 1. The pump fetches a timestamp T from the cluster's oracle.
-//! 2. Every transaction that commits at or below T had its prewrite acknowledged before. So that prewrite has
-//!    already arrived.
+//! 2. Every transaction that commits at or below T had its prewrite acknowledged before T was issued. So that
+//!    prewrite has already arrived.
 //! 3. Once all of these prewrites have an outcome, nothing at or below T can still arrive. The watermark can
 //!    move to T.
 //!
-//! Each prewrite gets a number in order of arrival. A *candidate* is a timestamp T with the number of the
-//! next prewrite. The watermark can move to T once no unresolved prewrite has a smaller number
+//! Each prewrite gets a number in order of arrival. A *candidate* is a timestamp T, paired with the number that
+//! the next prewrite will get. The watermark can move to T once no unresolved prewrite has a smaller number
 //! (`candidates.rs`).
 //!
 //! The pump does not trust the commit_ts that a client sends. A commit above the last T waits until the pump
 //! has fetched a T at or above it.
 //!
-//! **Invariant:** the watermark is never above the last timestamp that the oracle is known to have given out.
+//! **Invariant:** the watermark is never above the last timestamp that the oracle is known to have issued.
 //!
 //! **Invariant:** the watermark never falls, and records at or below it never change. A commit that arrives
 //! too late is refused with [`Error::LateCommit`](crate::Error::LateCommit) and kept as a gap.
@@ -76,7 +76,7 @@ struct GapCommit {
     prewrite_location: PrewriteLocation,
 }
 
-/// A prewrite whose outcome nobody can find out any more.
+/// A prewrite whose outcome can no longer be determined.
 #[derive(Debug)]
 struct LostOutcome {
     /// The range in which the transaction committed, if it did.
@@ -88,7 +88,7 @@ struct LostOutcome {
 #[derive(Debug)]
 pub(crate) struct Pairing {
     watermark: CommitTs,
-    /// The largest timestamp that the oracle is known to have given out.
+    /// The largest timestamp that the oracle is known to have issued.
     oracle_ts: CommitTs,
     /// The number of commits above `oracle_ts`.
     ahead: usize,
@@ -104,10 +104,10 @@ pub(crate) struct Pairing {
     waiting: BTreeMap<RecordId, WaitingCommit>,
     /// The commit_ts of each transaction in `waiting`.
     waiting_starts: HashMap<StartTs, CommitTs>,
-    /// Transactions that the watermark has passed since the last flush of `log` began. The store needs them
-    /// to recognise binlogs that a client repeats.
+    /// Transactions that the watermark has passed since the last flush of `log` began. The store needs them to
+    /// recognise duplicate binlogs.
     passed: HashMap<StartTs, CommitTs>,
-    /// Transactions that the watermark passed between the starts of the last two flushes.
+    /// The contents of `passed` at the time when the last flush began.
     passed_before_flush: HashMap<StartTs, CommitTs>,
     /// The largest start_ts that was ever in the three maps above. Newer transactions cannot be in them.
     max_start_ts: StartTs,
@@ -157,7 +157,7 @@ impl Pairing {
         self.acknowledged_below = self.next_number;
     }
 
-    /// Adds a timestamp that the oracle gave out before this call. All transactions whose prewrites are not
+    /// Adds a timestamp that the oracle issued before this call. All transactions whose prewrites are not
     /// acknowledged yet will commit above this timestamp.
     pub(crate) fn offer(&mut self, ts: CommitTs) {
         if ts > self.oracle_ts {
@@ -171,9 +171,9 @@ impl Pairing {
         if std::mem::take(&mut self.awaits_first_offer)
             && let Some(oldest) = self.unresolved.keys().min()
         {
-            // Recovered prewrites may stay unresolved for long, and all candidates wait for them. But each of
-            // these transactions commits above its start_ts. So the watermark can move up to the smallest
-            // start_ts.
+            // Recovered prewrites may stay unresolved for a long time, and all candidates wait for them. But
+            // each of these transactions commits above its start_ts. So the watermark can move up to the
+            // smallest start_ts.
             self.candidates.add_reached(ts.min(oldest.ts().into()));
         }
         self.candidates.add(self.acknowledged_below, ts);
@@ -189,8 +189,8 @@ impl Pairing {
         self.lost_outcomes.insert(start_ts, LostOutcome { range, info });
     }
 
-    /// Marks all prewrites so far as recovered: an earlier process may have acknowledged them, and nobody
-    /// knows when they arrived. Call this once recovery has added all unresolved prewrites.
+    /// Marks all prewrites so far as recovered: an earlier process may have acknowledged them, and their
+    /// arrival times are unknown. Call this once recovery has added all unresolved prewrites.
     pub(crate) fn mark_prewrites_recovered(&mut self) {
         self.recovered_below = self.next_number;
         self.awaits_first_offer = !self.unresolved.is_empty();
@@ -209,7 +209,7 @@ impl Pairing {
         self.insert_gap_commit(RecordId { commit_ts, start_ts }, gap_commit);
     }
 
-    /// Moves the watermark over about `max_bytes` of records. Returns `None` if it cannot move.
+    /// Advances the watermark past at most about `max_bytes` of records. Returns `None` if it cannot move.
     ///
     /// Call this only after all writes so far are synced, and repeat it until it returns `None`. The
     /// watermark never stops between records with the same commit_ts.
@@ -265,8 +265,8 @@ impl Pairing {
         self.passed.insert(record.start_ts, record.commit_ts);
     }
 
-    /// Forgets the transactions whose records are in files of `log`: those that the watermark had passed
-    /// before the last call. Call this when a flush of `log` begins.
+    /// Forgets the transactions that the watermark had passed before the previous call, because their records
+    /// are flushed by now. Call this when a flush of `log` begins.
     pub(crate) fn forget_flushed(&mut self) {
         self.passed_before_flush = std::mem::take(&mut self.passed);
     }
@@ -294,8 +294,7 @@ impl Pairing {
         forgotten
     }
 
-    /// Lowers the watermark of a store that is only read, because records above `readable_through` may be
-    /// missing.
+    /// Lowers the watermark of a read-only store, because records above `readable_through` may be missing.
     pub(crate) fn lower_watermark(&mut self, readable_through: CommitTs) {
         self.watermark = self.watermark.min(readable_through);
     }
@@ -330,8 +329,8 @@ impl Pairing {
 
     fn take_unresolved(&mut self, start_ts: StartTs) -> Option<UnresolvedPrewrite> {
         let unresolved = self.unresolved.remove(&start_ts)?;
-        // Remove resolved prewrites from the middle too. Otherwise one long transaction at the front would
-        // keep the numbers of all later ones in memory.
+        // Remove resolved prewrites from the middle too. Otherwise one long-running transaction at the front of
+        // `arrivals` would keep all later entries in memory.
         if self.arrivals.len() > 2 * self.unresolved.len() + 1024 {
             let unresolved = &self.unresolved;
             self.arrivals
@@ -356,7 +355,7 @@ impl Pairing {
     }
 }
 
-/// About how many bytes a record takes in addition to its payload.
+/// The approximate size of a record without its payload, in bytes.
 const RECORD_OVERHEAD: u64 = 64;
 
 #[cfg(test)]

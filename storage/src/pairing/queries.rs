@@ -29,7 +29,7 @@ impl Pairing {
         self.oracle_ts
     }
 
-    /// The number of commits above the last timestamp that the oracle is known to have given out.
+    /// The number of commits above the last timestamp that the oracle is known to have issued.
     pub(crate) fn commits_ahead(&self) -> usize {
         self.ahead
     }
@@ -46,8 +46,8 @@ impl Pairing {
         self.unresolved.contains_key(&start_ts)
     }
 
-    /// Whether any binlog of a transaction has arrived. Returns `false` for old transactions, whose records
-    /// are already in files.
+    /// Whether any binlog of a transaction has arrived. Returns `false` for old transactions, whose records are
+    /// already flushed.
     pub(crate) fn knows(&self, start_ts: StartTs) -> bool {
         self.unresolved.contains_key(&start_ts)
             || self.commit_ts_of(start_ts).is_some()
@@ -122,13 +122,13 @@ impl Pairing {
         self.unresolved.keys().chain(self.lost_outcomes.keys().next()).min().copied()
     }
 
-    /// The number of transactions that are gaps.
+    /// The number of transactions that became gaps.
     pub(crate) fn gap_count(&self) -> usize {
         self.gap_commits.len() + self.lost_outcomes.len()
     }
 
-    /// The gaps in `range` from late commits and missing prewrites, in order, at most `limit`. Adjacent gaps
-    /// with the same reason are joined.
+    /// Returns up to `limit` gaps in `range` that late commits or missing prewrites caused, in order. Adjacent
+    /// gaps with the same reason are merged.
     pub(crate) fn commit_gaps(&self, range: Range, limit: usize) -> Vec<Gap> {
         let mut gaps: Vec<Gap> = Vec::new();
         let bounds = (
@@ -158,7 +158,7 @@ impl Pairing {
         ranges.map(|range| Gap { range, reason: GapReason::LostOutcome }).collect()
     }
 
-    /// The first transaction that is a gap at `commit_ts`, and where its marker is.
+    /// The first late commit or commit without a prewrite at `commit_ts`, and the location of its marker.
     pub(crate) fn gap_commit_at(&self, commit_ts: CommitTs) -> Option<(StartTs, MarkerLocation)> {
         let first = RecordId { commit_ts, start_ts: StartTs::ZERO };
         let mut gap_commits = self.gap_commits.range(first..=RecordId::last_at(commit_ts));

@@ -32,7 +32,7 @@ impl PrewriteInfo {
 /// The extra bytes of a commit, if they are short. Otherwise the store reads them back from the disk.
 pub(crate) type ShortExtra = Option<Bytes>;
 
-/// The longest extra bytes that stay in memory. TiDB sends the primary key there, about 20 bytes.
+/// The maximum length of extra bytes kept in memory. TiDB puts the primary key (about 20 bytes) in them.
 const MAX_SHORT_EXTRA: usize = 128;
 
 /// Returns the extra bytes of a commit if they are short enough to stay in memory.

@@ -2,10 +2,10 @@
 
 use bytes::{Bytes, BytesMut};
 
-/// The size of an allocation. As long as one of its strings is in use, the whole chunk stays in memory. So
-/// chunks are small compared to a batch.
+/// The size of one allocation. A chunk stays in memory while any of its strings is in use, so chunks are kept
+/// much smaller than a batch.
 const CHUNK_BYTES: usize = 64 << 10;
-/// Strings from this length on get an allocation of their own.
+/// Strings of at least this length get their own allocation.
 const MIN_LARGE_LEN: usize = CHUNK_BYTES / 4;
 
 #[derive(Debug, Default)]

@@ -1,7 +1,7 @@
 //! Lists the gaps in a range, in order. A gap is an interval of commit_ts in which records may be missing.
 //!
 //! There can be hundreds of thousands of gaps, and readers ask for them whenever the watermark rises. So the
-//! iterator reads only the gaps of the range, and reads at most 1000 while it locks the pairing state.
+//! iterator reads only the gaps of the range, and reads at most 1000 each time it locks the pairing state.
 
 use std::collections::VecDeque;
 

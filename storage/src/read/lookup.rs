@@ -1,4 +1,4 @@
-//! Finds what the store holds under one timestamp, for people who debug.
+//! Finds what the store holds under one timestamp, for debugging.
 
 use binlog_types::{CommitTs, Fragment, Range, StartTs, Ts};
 use bytes::{Bytes, BytesMut};
@@ -12,7 +12,7 @@ use crate::shared::Shared;
 use crate::{Commit, Error, Prewrite};
 use std::sync::Arc;
 
-/// How much of a payload to read. A record can have gigabytes, and nobody who debugs reads that much.
+/// The limit on payload bytes per lookup. A record can be gigabytes long, far more than debugging needs.
 const MAX_LOOKUP_BYTES: usize = 4 << 20;
 
 /// Looks a timestamp up: first as the commit_ts of records, then as the start_ts of a transaction, then as
@@ -37,7 +37,7 @@ pub(crate) fn lookup(shared: &Arc<Shared>, ts: Ts) -> Result<Vec<LookupResult>, 
         Ok(vec![LookupResult::Commit(Commit { start_ts, commit_ts, extra })])
     };
     if let Some((commit_ts, marker_location)) = found_commit {
-        // If readers can get the transaction already, its record is in the column family `log`.
+        // If the watermark has passed the transaction, its record is in the column family `log`.
         let record = records_at(shared, commit_ts, Some(start_ts))?;
         if !record.is_empty() {
             return Ok(record);
@@ -89,7 +89,7 @@ pub(crate) fn primary_key(shared: &Shared, start_ts: StartTs) -> Result<Option<B
             Ok(Bytes::copy_from_slice(key))
         },
     );
-    // If the prewrite has got an outcome during the read, it may be deleted. Then ignore the error.
+    // A prewrite that was resolved during the read may have been deleted, so ignore any error in that case.
     if is_unresolved() { key.map(Some) } else { Ok(None) }
 }
 

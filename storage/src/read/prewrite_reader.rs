@@ -16,7 +16,7 @@ use crate::rocks::{Cf, Db};
 /// arrive together often commit together, so the next one is often in the same bundle.
 const MAX_CACHED_BUNDLES: usize = 8;
 
-/// Reads prewrites, and caches the bundles that it has read last.
+/// Reads prewrites, and caches the most recently read bundles.
 #[derive(Debug, Default)]
 pub(crate) struct PrewriteReader {
     cached_bundles: VecDeque<(BundleId, Bundle)>,
@@ -56,8 +56,8 @@ impl PrewriteReader {
         })
     }
 
-    /// Reads the extra bytes of a commit. `marker_location` is where its marker was stored first. Since then,
-    /// the store may have moved it to the column family `commit`.
+    /// Reads the extra bytes of a commit. `marker_location` is where its marker was originally stored. Since
+    /// then, the store may have moved it to the column family `commit`.
     pub(crate) fn read_extra(
         &mut self,
         db: &Db,

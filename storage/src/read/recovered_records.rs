@@ -1,5 +1,5 @@
-//! Keeps in memory the records that a read-only store has recovered. They were committed, but not yet in a
-//! file of the column family `log` when the pump ended.
+//! Keeps in memory the records that a read-only store has recovered. These records were committed, but not yet
+//! flushed to the column family `log`, when the pump stopped.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ pub(crate) struct RecoveredRecords {
 }
 
 impl RecoveredRecords {
-    /// Moves the watermark as far as possible. Keeps the records up to it, which readers can then see.
+    /// Advances the watermark as far as possible, and collects the records that it passes, for readers.
     pub(crate) fn build(db: &Db, pairing: &mut Pairing) -> Result<Self, Error> {
         let mut records = BTreeMap::new();
         while let Some(advance) = pairing.advance(u64::MAX) {

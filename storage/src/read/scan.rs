@@ -12,15 +12,14 @@ use crate::read::arena::Arena;
 use crate::rocks::{Cf, Db, ReadPattern};
 use crate::shared::Shared;
 
-/// How much to read from RocksDB at once, at least. With less, positioning the cursor would take a noticeable
-/// part of the time.
+/// The minimum number of bytes to read from RocksDB at a time. With smaller reads, the cost of the seek would
+/// be noticeable.
 const MIN_READ_BYTES: usize = 1 << 20;
 
 /// Reads the records of a range, in order of (commit_ts, start_ts, fragment).
 ///
-/// A scan ends at the end of the range, or at the watermark of the moment when the scan is created, if that
-/// is lower. Up to the watermark, records are complete and never change. So a scan sees one state of the
-/// store, however long it takes.
+/// A scan ends at the end of the range or at the watermark at its creation, whichever is lower. Records up to
+/// the watermark are complete and immutable, so a scan sees a consistent snapshot however long it takes.
 #[derive(Debug)]
 pub struct Scan {
     shared: Arc<Shared>,
@@ -100,13 +99,12 @@ impl Scan {
         self.complete_through
     }
 
-    /// Where the scan ends: at the end of the range, or at the watermark when the scan was created, if that
-    /// is lower.
+    /// Where the scan ends: at the end of the range or at the watermark at its creation, whichever is lower.
     pub fn through(&self) -> CommitTs {
         self.through
     }
 
-    /// The length of a record's payload in all fragments. `first` is the first fragment of the record.
+    /// The total payload length of a record, across all its fragments. `first` is the first fragment of the record.
     ///
     /// # Errors
     /// [`Error::Purged`] if GC has overtaken the scan, [`Error::Corrupt`], [`Error::Closed`].
@@ -178,8 +176,8 @@ impl Scan {
             };
             let search_through =
                 found.as_ref().map_or(RecordId::last_at(self.through), |(key, _)| key.record());
-            // The scan reads all fragments of a recovered record at once. So if `next_key` is within a
-            // record, that record is in `log`, and not a recovered one.
+            // The scan reads all fragments of a recovered record at once. So if `next_key` points into the
+            // middle of a record, that record comes from `log`.
             let at_record_start = self.next_key.fragment == 0;
             let recovered =
                 shared.recovered_records.as_ref().filter(|_| at_record_start).and_then(|recovered_records| {
@@ -191,7 +189,7 @@ impl Scan {
                 self.at_end = true;
                 return Ok(());
             }
-            // `take_buffered` limits a batch by [`Fragment::size`], which is at most this.
+            // An upper bound on [`Fragment::size`], which `take_buffered` uses to limit a batch.
             let size = found.as_ref().map_or(0, |(_, value)| record::HEADER_LEN + value.len());
             if at_record_start {
                 // Everything below the next record is complete, even if that record turns out to be corrupt.

@@ -14,7 +14,7 @@ use crate::shared::Shared;
 /// The result of [`Store::verify`](crate::Store::verify).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerifyReport {
-    /// The range that was read: all records that are neither purged nor still incomplete.
+    /// The range that was read: from the safe point to the watermark.
     pub range: Range,
     /// The number of complete records without an error.
     pub records: u64,
@@ -92,7 +92,7 @@ fn verify_unresolved(shared: &Shared, db: &Db, report: &mut VerifyReport) {
     }
 }
 
-/// Verifies the checksums of `schema` or `meta`. Every record may need these entries, so an error concerns
+/// Verifies the checksums of `schema` or `meta`. Any record may depend on these entries, so an error affects
 /// the whole range.
 fn verify_checked_values(db: &Db, cf: Cf, name: &str, report: &mut VerifyReport) {
     let range = Range { after: CommitTs::ZERO, through: CommitTs::MAX };
@@ -139,13 +139,13 @@ impl VerifyReport {
 struct LogVerifier<'a> {
     db: &'a Db,
     report: &'a mut VerifyReport,
-    /// Another function verifies these records. `log` may have only a part of the last one.
+    /// These records are skipped here and verified separately, because `log` may hold only part of the last one.
     recovered_records: Option<&'a RecoveredRecords>,
     /// The commit_ts of the last entry that could be read.
     readable_through: CommitTs,
     /// Within a record, the key that must follow.
     expected_key: Option<LogKey>,
-    /// The payload of the current record so far.
+    /// The payload size of the current record so far.
     payload_bytes: u64,
 }
 
@@ -173,7 +173,7 @@ impl LogVerifier<'_> {
                 }
                 Err(error) => {
                     self.expected_key = None;
-                    // Include the last readable commit_ts, because unreadable entries may have the same.
+                    // Include the last readable commit_ts, because unreadable entries may share it.
                     let after =
                         CommitTs::from(self.readable_through.ts().prev()).max(self.report.range.after);
                     let (next, next_cursor) = find_readable(self.db, self.readable_through, through);

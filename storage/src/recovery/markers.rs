@@ -1,5 +1,4 @@
-//! Reads all bundles, which hold small prewrites and commits, and the markers of other commits, which are in
-//! the column family `commit`.
+//! Reads all bundles (small prewrites and commits), and the standalone markers in the column family `commit`.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +19,7 @@ use crate::rocks::{Batch, Cf, Db, ReadPattern};
 use crate::write::bundles::{self, Bundles};
 
 pub(super) struct FoundMarker {
-    /// The marker, without its extra bytes if they are long. Then `extra_is_long` is set.
+    /// The marker. Long extra bytes are omitted, in which case `extra_is_long` is set.
     pub(super) marker: Marker,
     pub(super) extra_is_long: bool,
     pub(super) marker_location: MarkerLocation,
@@ -28,8 +27,8 @@ pub(super) struct FoundMarker {
 
 pub(super) type Markers = BTreeMap<StartTs, FoundMarker>;
 
-/// Reads all bundles and markers. Adds the prewrites in bundles to `prewrites`, and puts the deletion of
-/// obsolete entries into `batch`. Returns the bundles that are still needed, and all markers.
+/// Reads all bundles and markers. Adds the prewrites in bundles to `prewrites`, and adds deletes for obsolete
+/// entries to `batch`. Returns the bundles that are still needed, and all markers.
 pub(super) fn read(
     db: &Db,
     prewrites: &mut BTreeMap<StartTs, FoundPrewrite>,

@@ -7,13 +7,13 @@
 //! 1. Delete the markers at or below the safe point, and their prewrites.
 //! 2. Add all other commits to the pairing state, even those at or below the watermark. The writer then
 //!    writes these records into `log` again, with the same keys and values.
-//! 3. Add the prewrites without a marker as unresolved. Nobody knows when they arrived. So until they are
-//!    resolved, the watermark advances only up to the smallest start_ts of them.
+//! 3. Add the prewrites without a marker as unresolved. Their arrival times are unknown. So until they are
+//!    resolved, the watermark cannot advance past their smallest start_ts.
 //!
 //! Some entries need care:
 //!
 //! - A large prewrite without its last fragment was never acknowledged. Recovery deletes it.
-//! - A tombstone in `bundle`, where small prewrites are, marks a prewrite as deleted.
+//! - A tombstone in the column family `bundle` marks a small prewrite as deleted.
 //! - Two bundles can have the same transaction, if the client repeated it after it was resolved. Recovery
 //!   uses the later bundle.
 //! - A bundle and the column family `commit` can both have a marker of a transaction. Recovery uses the one
@@ -21,8 +21,8 @@
 //! - A marker without a prewrite belongs to a record that is already in `log`, or to a gap. The writer looks
 //!   into `log` to tell which.
 //! - Late commits and lost outcomes are gaps. Recovery keeps their markers and their prewrites.
-//! - A store that was switched to the capture may still have binlogs from above the switch. The capture has
-//!   these transactions, too, so recovery deletes the binlogs.
+//! - A store that was switched to the capture may still hold binlogs with a commit_ts above the switch point.
+//!   The capture delivers the same transactions, so recovery deletes these binlogs.
 
 mod markers;
 mod prewrites;
@@ -45,8 +45,8 @@ use crate::write::bundles::{self, Bundles};
 use crate::{Error, identity};
 
 /// Converts the error that RocksDB returns for a corrupt write-ahead log to [`Error::CorruptWal`], which says
-/// up to which commit_ts all commits are safe. Returns other errors unchanged, and also this one if no commit
-/// is readable.
+/// up to which commit_ts all commits are safe. Returns `error` unchanged if it is not a corruption error, or if
+/// that commit_ts cannot be determined.
 pub(crate) fn explain_corrupt_wal(error: Error, dir: &Path, settings: &DbSettings) -> Error {
     let Error::Corrupt { problem: message, .. } = &error else { return error };
     let find_safe_commits = || {
@@ -125,7 +125,8 @@ pub(crate) fn recover(
                         let position = format!("pending start_ts {start_ts}");
                         let error =
                             Error::Corrupt { position, problem: "its last fragment is missing".to_owned() };
-                        // Count the missing fragment, so that readers of the record get an error.
+                        // Include the missing fragment in the count, so that readers fail instead of getting a
+                        // truncated record.
                         on_unreadable(Unreadable::of(start_ts, UnreadableKind::CommittedPrewrite, error)?)?;
                         found.count_fragment();
                     }

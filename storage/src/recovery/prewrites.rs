@@ -17,7 +17,7 @@ use crate::rocks::{Cf, Db, ReadPattern};
 pub(super) struct FoundPrewrite {
     pub(super) info: PrewriteInfo,
     pub(super) is_complete: bool,
-    /// Whether a fragment is corrupt. Then the error is already reported.
+    /// Whether a fragment is corrupt. If so, the error has already been reported.
     is_corrupt: bool,
 }
 
@@ -36,7 +36,7 @@ impl FoundPrewrite {
         FoundPrewrite { info, is_complete: header.last, is_corrupt: false }
     }
 
-    /// Makes a prewrite of which no fragment is readable.
+    /// Creates a placeholder for a prewrite with no readable fragment.
     pub(super) fn unreadable(location: PrewriteLocation) -> Self {
         let info = PrewriteInfo {
             schema_version: SchemaVersion(0),
@@ -50,8 +50,8 @@ impl FoundPrewrite {
         FoundPrewrite { info, is_complete: true, is_corrupt: true }
     }
 
-    /// Records that a fragment is corrupt. Also marks the prewrite as complete, because recovery deletes
-    /// incomplete prewrites.
+    /// Records that a fragment is corrupt. Also marks the prewrite as complete, because recovery would delete
+    /// an incomplete prewrite.
     fn mark_corrupt(&mut self, fragment: u32) {
         if let PrewriteLocation::Fragments(fragments) = &mut self.info.location {
             *fragments = (*fragments).max(fragment.saturating_add(1));

@@ -1,5 +1,4 @@
-//! Finds out how far a store with corrupt data can be read, if it is opened only for reading. A store with
-//! corrupt data cannot be opened for writing.
+//! Determines how far a store with corrupt data can be read. Such a store can only be opened read-only.
 //!
 //! If a commit marker is corrupt, a record is missing, and its commit_ts is unknown. But this commit_ts is
 //! above
@@ -7,7 +6,8 @@
 //! - the start_ts of the transaction, and
 //! - all records in the files of the column family `log`, because the writer adds records in order.
 //!
-//! So the store can be read up to there. If a prewrite is corrupt, only its own record is unreadable.
+//! So the store can be read up to the larger of these two bounds. If a prewrite is corrupt, only its own record
+//! is unreadable.
 
 use binlog_types::{CommitTs, Range, StartTs};
 
@@ -41,11 +41,11 @@ pub(crate) struct Unreadable {
 }
 
 impl Unreadable {
-    /// Describes a corrupt entry of this transaction. Fails with `error` if the reason is not corrupt data.
+    /// Describes a corrupt entry of this transaction. Fails with `error` if it does not indicate corruption.
     pub(crate) fn of(start_ts: StartTs, kind: UnreadableKind, error: Error) -> Result<Self, Error> {
         match error {
-            // The format of the whole store was checked before. So if one entry has a newer format, a bit is
-            // flipped.
+            // The store's format has already been checked, so a single entry that claims a newer format must be
+            // corrupt.
             Error::Corrupt { .. } | Error::NewerFormat { .. } => Ok(Unreadable { start_ts, kind, error }),
             other => Err(other),
         }
@@ -65,17 +65,18 @@ pub(crate) fn fail_on_unreadable(found: Unreadable) -> Result<(), Error> {
     Err(found.error)
 }
 
-/// The commit_ts up to which the files of `log` have every record; at least the safe point.
+/// The commit_ts up to which all records are flushed to `log` files; at least the safe point.
 ///
-/// The writer adds records to `log` in order and without the write-ahead log. So the last entry of `log`
-/// tells. Only captured records may be incomplete there, above the stored watermark.
+/// The writer adds records to `log` in order and without the write-ahead log. So the last entry of `log` gives
+/// the answer. A store with captured records is the exception: its `log` is known to be complete only up to the
+/// stored watermark.
 pub(crate) fn complete_in_files(db: &Db, safe_point: CommitTs) -> Result<CommitTs, Error> {
     if identity::captured_after(db)?.is_some() {
         return Ok(identity::read_ts(db, meta::WATERMARK)?.max(safe_point));
     }
     let Some((key, value)) = db.last_entry(Cf::Log)? else { return Ok(safe_point) };
     let Some(commit_ts) = LogKey::commit_ts_of(&key) else { return Ok(safe_point) };
-    // A file may end within a record.
+    // A file may end in the middle of a record.
     let record_is_complete = record::split(&value).is_ok_and(|(header, ..)| header.last);
     let files_complete_through =
         if record_is_complete { commit_ts } else { CommitTs::from(commit_ts.ts().prev()) };

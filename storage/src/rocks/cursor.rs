@@ -12,7 +12,7 @@ pub(crate) type Entry<'a> = (&'a [u8], &'a [u8]);
 
 pub(crate) type OwnedEntry = (Vec<u8>, Vec<u8>);
 
-/// How the caller will use a cursor. This decides about caching and read-ahead.
+/// How the caller will use a cursor. The pattern determines caching and read-ahead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReadPattern {
     /// The cursor reads a few entries, which other readers may need again.

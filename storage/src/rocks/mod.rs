@@ -112,13 +112,13 @@ impl Db {
     }
 
     pub(crate) fn batch(&self, capacity: usize) -> Batch<'_> {
-        // Nobody writes to a missing column family, so any other one can take its place here.
+        // A missing column family is never written to, so any handle can serve as a placeholder.
         let families =
             Cf::ALL.map(|cf| self.db.cf_handle(cf.name()).unwrap_or_else(|| self.family(Cf::Meta)));
         Batch { inner: WriteBatch::with_capacity_bytes(capacity), families }
     }
 
-    /// Writes a batch. Either all of it is applied, or nothing.
+    /// Writes a batch atomically.
     pub(crate) fn write(&self, batch: Batch<'_>, durability: Durability) -> Result<(), Error> {
         if batch.is_empty() && durability != Durability::Synced {
             return Ok(());
@@ -141,7 +141,7 @@ impl Db {
         Ok(self.get(cf, key)?.is_some())
     }
 
-    /// Returns a cursor over the keys from `lower` on and below `upper`.
+    /// Returns a cursor over the keys from `lower` (inclusive) to `upper` (exclusive).
     pub(crate) fn cursor(
         &self,
         cf: Cf,
@@ -173,8 +173,8 @@ impl Db {
         self.db
             .delete_file_in_range_cf(family, &[][..], last_key)
             .map_err(db_error("delete old files", &self.dir))?;
-        // `delete_file_in_range_cf` keeps files of level 0, which can stay for a long time. So compact each of
-        // them by itself. The compaction filter removes all its keys, so that RocksDB writes no new file.
+        // `delete_file_in_range_cf` skips level-0 files, which can linger for a long time. So compact each
+        // expired one individually. The compaction filter drops all its keys, so RocksDB writes no new file.
         let files = self.db.live_files().map_err(db_error("list its files", &self.dir))?;
         let level_0_files = files.into_iter().filter(|f| f.level == 0 && f.column_family_name == cf.name());
         for (start, end) in level_0_files.filter_map(|file| file.start_key.zip(file.end_key)) {
@@ -207,7 +207,7 @@ impl Db {
     }
 }
 
-/// Changes that RocksDB applies together.
+/// Changes that RocksDB applies atomically.
 pub(crate) struct Batch<'db> {
     inner: WriteBatch,
     families: [&'db ColumnFamily; Cf::ALL.len()],

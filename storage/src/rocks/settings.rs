@@ -52,7 +52,7 @@ impl DbSettings {
         options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
         // The store has already compressed the large values.
         options.set_wal_compression_type(DBCompressionType::None);
-        // RocksDB must never flush because of this limit: the store decides when to flush, and so when a
+        // RocksDB must never flush because of this limit: the store decides when to flush, and therefore when a
         // write-ahead log can be deleted. The limit also bounds how much of a log file RocksDB preallocates.
         options.set_max_total_wal_size(64 << 30);
         options.set_max_background_jobs(4);
@@ -73,12 +73,12 @@ impl DbSettings {
 
     pub(super) fn family_options(&self, cf: Cf) -> Options {
         let mut options = Options::default();
-        // Make memtables so large that RocksDB never flushes them by itself. The store flushes them, but up
-        // to three files can wait for that. Only a very large transaction can make RocksDB flush, which does
-        // no harm.
+        // Make memtables large enough that RocksDB does not flush them on its own. The store triggers the
+        // flushes, but up to three files' worth of data can build up first. Only a very large transaction can
+        // make RocksDB flush, which is harmless.
         options.set_write_buffer_size(4 * self.memtable_bytes);
-        // RocksDB allocates memtables in blocks of this size. With large blocks, a small memtable would be
-        // full at once.
+        // RocksDB allocates memtables in blocks of this size. With large blocks, a small memtable would count
+        // as full immediately.
         options.set_arena_block_size((self.memtable_bytes / 8).min(1 << 20));
         options.set_max_write_buffer_number(8);
         let mut table = BlockBasedOptions::default();
@@ -86,8 +86,8 @@ impl DbSettings {
         match cf {
             Cf::Log => {
                 options.set_compression_type(DBCompressionType::Zstd);
-                // The default level takes 50 % longer, and hardly compresses better. Its tables also evict
-                // everything else from the processor's cache.
+                // The default level takes 50 % longer, and hardly compresses better. Its larger lookup tables
+                // also evict everything else from the processor's cache.
                 options.set_compression_options(WINDOW_BITS, FASTEST_ZSTD_LEVEL, 0, 0);
                 // With the same compression on all levels, RocksDB can move a file down without rewriting it.
                 options.set_bottommost_compression_type(DBCompressionType::Zstd);

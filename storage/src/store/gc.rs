@@ -9,7 +9,8 @@ use crate::{Error, gc};
 
 impl Store {
     /// Deletes the records at or below `target`, but none above the watermark. Returns the safe point, up to
-    /// which records are deleted. It never falls, and is durable before the first record is deleted.
+    /// which records are deleted. The safe point never moves back, and is durable before the first record is
+    /// deleted.
     ///
     /// # Errors
     /// [`Error::Poisoned`] if the safe point cannot be stored, [`Error::Internal`], [`Error::ReadOnly`],
@@ -18,8 +19,8 @@ impl Store {
         gc::gc(self.shared(), target, None)
     }
 
-    /// Like [`Store::gc`], for the case that some drainer has read only up to `read_through`. The store
-    /// records the deleted range above that as a gap, and keeps this gap for ever.
+    /// Like [`Store::gc`], for use when a drainer has read only up to `read_through`. The store records the
+    /// deleted range above `read_through` as a permanent gap.
     ///
     /// # Errors
     /// As [`Store::gc`].
@@ -27,8 +28,8 @@ impl Store {
         gc::gc(self.shared(), target, Some(read_through))
     }
 
-    /// The size of the `log` files that have records at or below `through`. This is about what GC up to there
-    /// still has to delete, but includes newer records in these files.
+    /// The size of the `log` files that have records at or below `through`. The result estimates how much a GC
+    /// up to `through` would delete, but also counts newer records in the same files.
     ///
     /// # Errors
     /// [`Error::Internal`], [`Error::Closed`].

@@ -14,7 +14,7 @@ impl Store {
         counters
     }
 
-    /// All metrics, by name. Names that end in `_bytes`, `_ms` or `_micros` say their unit.
+    /// All metrics, by name. Names that end in `_bytes`, `_ms` or `_micros` are in that unit.
     pub fn metrics(&self) -> Vec<(String, u64)> {
         let shared = self.shared();
         let mut metrics = self.counters();
@@ -52,8 +52,7 @@ impl Store {
                 ["rocksdb_wal_bytes", "rocksdb_flush_write_bytes", "rocksdb_compact_write_bytes"];
             let written: u64 = write_metrics.into_iter().map(value_of).sum();
             let payload = shared.counters.payload_bytes.get().max(1);
-            // The bytes that RocksDB has written for 1000 bytes of payload, without the unused parts of
-            // synced pages.
+            // Bytes written by RocksDB per 1000 bytes of payload. Excludes the unused parts of synced pages.
             metrics.push(("write_amplification_permille".to_owned(), written.saturating_mul(1000) / payload));
             metrics.extend(db.gauges());
         }

@@ -84,7 +84,7 @@ impl Store {
         self.shared().identity.uuid
     }
 
-    /// How often the store was opened for writing, including this time.
+    /// How many times the store was opened for writing, including this time.
     pub fn incarnation(&self) -> u64 {
         self.shared().identity.incarnation
     }

@@ -113,8 +113,8 @@ impl Store {
     /// If prewrites or commits are corrupt, the store can be read up to the first record that may be missing.
     /// See [`Store::corrupt_ranges`].
     ///
-    /// If the pump is running, the store shows the state at this moment. Later reads may fail, because the
-    /// pump deletes files.
+    /// If the pump is running, the store shows a snapshot from the time of this call. Later reads may fail,
+    /// because the pump deletes files.
     ///
     /// # Errors
     /// [`Error::NotAStore`], [`Error::NewerFormat`], [`Error::Corrupt`], [`Error::CorruptWal`],
@@ -147,11 +147,11 @@ impl Store {
         safe_point.store(stored_safe_point.raw(), Ordering::Release);
         let clock: ClockHandle = SystemClock::handle();
         let stored_watermark = read_ts(&db, meta::WATERMARK)?;
-        // Recovery puts deletions into this batch, but nobody writes it.
+        // Recovery adds deletes to this batch, which is never written.
         let mut batch = db.batch(64);
         let mut unreadable = Vec::new();
-        // Use the current time as the last timestamp of the oracle, which is not reachable. If the clock of
-        // this machine is behind, the newest commits stay above the watermark.
+        // There is no oracle to ask, so use the current time as its last timestamp. If the clock of this
+        // machine is behind, the newest commits stay above the watermark.
         let now = CommitTs::from(Ts::compose(clock.unix_millis() + 1, 0));
         let (mut pairing, bundles) = recovery::recover(
             &db,

@@ -33,7 +33,7 @@ impl Store {
         Scan::new(Arc::clone(&self.inner.shared), range)
     }
 
-    /// The commit_ts up to which records are purged, or can be at any time.
+    /// The commit_ts up to which records are purged, or may be purged at any time.
     pub fn safe_point(&self) -> CommitTs {
         self.shared().safe_point()
     }
@@ -59,8 +59,8 @@ impl Store {
         self.shared().pairing.lock().oldest_unresolved()
     }
 
-    /// Reads the primary key of an unresolved prewrite; `None` if it has an outcome by now. The store does
-    /// not keep the keys in memory, because they can be long and are rarely needed.
+    /// Reads the primary key of an unresolved prewrite; `None` if the prewrite has been resolved in the
+    /// meantime. The store does not keep the keys in memory, because they can be long and are rarely needed.
     ///
     /// # Errors
     /// [`Error::Corrupt`], [`Error::Internal`], [`Error::Closed`].
@@ -77,13 +77,13 @@ impl Store {
         lookup::lookup(&self.inner.shared, ts)
     }
 
-    /// All gaps, in order: ranges in which records may be missing. The store forgets those at or below the
-    /// safe point, unless GC has caused them.
+    /// All gaps, in order: ranges in which records may be missing. Gaps at or below the safe point are
+    /// forgotten, except those that GC itself caused.
     pub fn gaps(&self) -> Vec<Gap> {
         Gaps::new(self.shared(), Range { after: CommitTs::ZERO, through: CommitTs::MAX }).collect()
     }
 
-    /// The first gap that overlaps `range`, without those that `is_known` accepts.
+    /// The first gap that overlaps `range`, and for which `is_known` returns `false`.
     pub fn first_gap(&self, range: Range, is_known: impl Fn(&Gap) -> bool) -> Option<Gap> {
         Gaps::new(self.shared(), range).find(|gap| !is_known(gap))
     }

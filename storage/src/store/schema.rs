@@ -1,4 +1,4 @@
-//! Reads and writes the schema history, and small named values of the caller.
+//! Reads and writes the schema history, and small caller-defined values.
 
 use std::sync::atomic::Ordering;
 
@@ -11,12 +11,12 @@ use crate::record::{SchemaEntry, SchemaRelevance};
 use crate::{Error, schema};
 
 impl Store {
-    /// Stores schema objects. After this call, the history is complete up to the version `up_to`. Repeating
-    /// the call does no harm.
+    /// Stores schema objects. After this call, the history is complete up to the version `up_to`. The call is
+    /// idempotent.
     ///
     /// # Errors
-    /// [`Error::SchemaConflict`] if one of the objects is already stored with other content; then none is
-    /// stored. [`Error::Corrupt`], [`Error::Poisoned`] if the write fails, [`Error::ReadOnly`],
+    /// [`Error::SchemaConflict`] if one of the objects is already stored with different content, in which case
+    /// nothing is stored. [`Error::Corrupt`], [`Error::Poisoned`] if the write fails, [`Error::ReadOnly`],
     /// [`Error::Closed`].
     pub fn put_schema(&self, entries: Vec<SchemaEntry>, up_to: SchemaVersion) -> Result<(), Error> {
         schema::put(self.shared(), entries, up_to)
@@ -32,11 +32,10 @@ impl Store {
         Ok(entries)
     }
 
-    /// Like [`Store::schema`], without the versions that a reader does not need because it starts later in
-    /// the stream.
+    /// Like [`Store::schema`], but omits the versions that are obsolete at the reader's start position.
     ///
-    /// `relevance` decides which versions are needed. Objects of the kind `temporary_kind` are not needed
-    /// after their own version, so all their old versions are left out. Holds only the result in memory.
+    /// `relevance` decides which versions are needed. Objects of the kind `temporary_kind` are not needed after
+    /// their own version, so all their old versions are left out. Omitted versions are not kept in memory.
     ///
     /// # Errors
     /// [`Error::Corrupt`], [`Error::Internal`], [`Error::Closed`].
@@ -85,7 +84,7 @@ impl Store {
         SchemaVersion(self.shared().schema_version.load(Ordering::Acquire))
     }
 
-    /// Stores a small named value of the caller. The value is durable when this returns.
+    /// Stores a small caller-defined value under `name`. The value is durable when this returns.
     ///
     /// # Errors
     /// [`Error::Poisoned`] if the write fails, [`Error::ReadOnly`], [`Error::Closed`].

@@ -16,8 +16,8 @@ impl Store {
     /// Queues writes in this order. `callback` gets the result of each, with its token, once the write is
     /// durable or has failed.
     ///
-    /// Repeating a write succeeds. A write that contradicts earlier ones fails with [`Error::Conflict`] or
-    /// [`Error::LateCommit`]. That does not affect the other writes.
+    /// Writes are idempotent. A write that contradicts earlier ones fails with [`Error::Conflict`] or
+    /// [`Error::LateCommit`]. Such a failure does not affect the other writes.
     pub fn submit(&self, writes: Vec<(u64, Write)>, callback: &Arc<dyn WriteCallback>) {
         if writes.is_empty() {
             return;
@@ -62,7 +62,7 @@ impl Store {
     /// outcome. All other transactions commit above `ts`. The watermark never passes the last offered
     /// timestamp.
     pub fn offer_ts(&self, ts: CommitTs) {
-        // The watermark of a read-only store does not advance, and the capture knows that of its records.
+        // A read-only store never advances its watermark. In a captured store, the capture supplies the watermark.
         let has_binlogs = self.shared().recovered_records.is_none() && !self.shared().is_captured();
         if has_binlogs && ts <= CommitTs::MAX {
             self.shared().pairing.lock().offer(ts);
@@ -77,15 +77,15 @@ impl Store {
         self.shared().ahead_callbacks.add(callback)
     }
 
-    /// Records that a client has reported a rollback. Returns the prewrite; `None` if there is none without
-    /// an outcome. The prewrite stays until the caller has confirmed the rollback and writes
+    /// Records that a client has reported a rollback. Returns the prewrite; `None` if the transaction has no
+    /// unresolved prewrite. The prewrite stays until the caller has confirmed the rollback and writes
     /// [`Write::Rollback`].
     pub fn report_rollback(&self, start_ts: StartTs) -> Option<Unresolved> {
         self.shared().pairing.lock().report_rollback(start_ts, self.shared().clock.monotonic())
     }
 
-    /// Flushes everything to files. The store does so by itself; this is for tests, and before a directory is
-    /// copied.
+    /// Flushes everything to files. The store also flushes automatically. Call this in tests, or before copying
+    /// the directory.
     ///
     /// # Errors
     /// [`Error::Poisoned`] if a durable write fails, [`Error::ReadOnly`], [`Error::Closed`].

@@ -15,7 +15,7 @@ type TokenResults = Vec<(u64, WriteResult)>;
 /// Why the store refuses writes after the writer thread has panicked.
 pub(crate) const WRITER_PANICKED: &str = "the writer thread panicked";
 
-/// Delivers an error for each token, even if the callback panics.
+/// Delivers a "writer panicked" error for each token. Ignores a panic in the callback.
 fn deliver_panic(callback: &Arc<dyn WriteCallback>, tokens: impl Iterator<Item = u64>) {
     let results: TokenResults =
         tokens.map(|token| (token, Err(Error::Poisoned { reason: WRITER_PANICKED.into() }))).collect();
@@ -50,7 +50,7 @@ impl WriteGroup {
         WriteGroup { callback, writes: writes.into() }
     }
 
-    /// Makes a group of one write, so that it can wait.
+    /// Wraps a single write in a group, so that it can be deferred.
     pub(crate) fn of_one(mut ack: PendingAck, write: Write) -> Option<Self> {
         ack.0.take().map(|(callback, token)| WriteGroup { callback, writes: [(token, write)].into() })
     }
@@ -91,7 +91,7 @@ impl Drop for WriteGroup {
 #[derive(Default)]
 pub(crate) struct Results {
     by_callback: Vec<(Arc<dyn WriteCallback>, TokenResults)>,
-    /// Whether the batch is synced or has failed. Before that, no success may be delivered.
+    /// Whether the batch is synced or has failed. No write may be acknowledged until this is set.
     is_finished: bool,
 }
 

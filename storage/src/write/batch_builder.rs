@@ -20,19 +20,20 @@ use crate::shared::Shared;
 use crate::write::bundles;
 use crate::{Commit, Error, Prewrite, Write, WriteResult};
 
-/// The longest primary key, in bytes. TiKV accepts keys of a quarter of this length.
+/// The longest primary key, in bytes. This is four times TiKV's limit.
 const MAX_KEY_LEN: usize = 32 << 10;
-/// The largest number of extra bytes of a commit. TiDB sends the primary key there.
+/// The maximum length of a commit's extra bytes. TiDB puts the primary key in them.
 const MAX_EXTRA_LEN: usize = MAX_BUNDLED_LEN;
 /// The largest number of fragments of a transaction.
 const MAX_FRAGMENTS: usize = 1 << 20;
 
-/// Prewrites up to this length, including the key, are small: many of them share an entry, a bundle.
+/// Prewrites up to this length, including the key, count as small. Many small prewrites share one entry, called
+/// a bundle.
 const MAX_BUNDLED_LEN: usize = 64 << 10;
-/// The size at which a bundle ends. To read one of its prewrites, the store must read the whole bundle.
+/// The size at which a bundle is closed. To read one of its prewrites, the store must read the whole bundle.
 const MAX_BUNDLE_BYTES: usize = 256 << 10;
 
-/// Buffers that the writer uses again for each batch.
+/// Buffers that the writer reuses across batches.
 #[derive(Debug, Default)]
 pub(crate) struct Buffers {
     value: Vec<u8>,
@@ -99,7 +100,7 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
         }
     }
 
-    /// Checks a write, and adds what has to be stored. An error concerns only this write.
+    /// Checks a write, and adds what has to be stored. An error affects only this write.
     pub(crate) fn add_write(&mut self, write: Write) -> WriteResult {
         match write {
             Write::Prewrite(prewrite) => self.add_new_prewrite(prewrite),
@@ -245,7 +246,7 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
         record::encode(&header, attachment, bytes, &mut self.buffers.value);
     }
 
-    /// Fails if the store tracks too many transactions: those that readers cannot get yet, and gaps.
+    /// Fails if the store tracks too many transactions: those above the watermark, plus gaps.
     fn check_transaction_limit(&self) -> Result<(), Error> {
         let (transactions, gaps) = (self.pairing.count_above_watermark(), self.pairing.gap_count());
         let limit = self.shared.tuning.max_tracked_transactions;
@@ -315,7 +316,8 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
         // Unlock the pairing state during this read from the disk.
         let is_in_log =
             MutexGuard::unlocked(&mut self.pairing, || db.get(Cf::Log, &key).map(|value| value.is_some()))?;
-        // GC may have deleted the record from `log`. But it deletes no record whose prewrite is still stored.
+        // At or below the safe point, GC may have purged the record. If the transaction is still tracked,
+        // though, it is not treated as purged.
         let was_recorded =
             is_in_log || (commit_ts <= self.shared.safe_point() && !self.pairing.knows(start_ts));
         if !was_recorded && if_late == IfLate::ChangeNothing {

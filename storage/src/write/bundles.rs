@@ -61,7 +61,7 @@ impl ObsoleteEntries {
     }
 }
 
-/// Merges `starts` into the sorted list `known`. Returns those that were not in it.
+/// Merges `starts` into the sorted list `known`. Returns the elements that are new.
 fn merge_new(mut starts: Vec<StartTs>, known: &mut Vec<StartTs>) -> Vec<StartTs> {
     starts.sort_unstable();
     starts.dedup();
@@ -97,7 +97,7 @@ impl Bundles {
         self.bundles.get(&id).is_some_and(|bundle| bundle.tombstones.binary_search(&start_ts).is_ok())
     }
 
-    /// Ends a bundle. Returns whether it must be stored: not if all its entries are obsolete already.
+    /// Closes a bundle. Returns `false` if all its entries are already obsolete, so that it need not be stored.
     pub(crate) fn finish(&mut self, id: BundleId, batch: &mut Batch<'_>) -> bool {
         let Some(bundle) = self.bundles.get_mut(&id) else { return false };
         bundle.is_open = false;
@@ -125,7 +125,7 @@ impl Bundles {
         }
     }
 
-    /// Makes sure that all new bundles get larger ids than this one.
+    /// Makes sure that all new bundles get ids above `id`.
     pub(crate) fn reserve_ids_through(&mut self, id: BundleId) {
         self.next_id = self.next_id.max(id.next());
     }

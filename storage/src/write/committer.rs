@@ -5,8 +5,9 @@
 //! ([`Committer::commit_small_writes`]).
 //!
 //! A large prewrite is acknowledged after its last fragment is synced. If the process dies before that,
-//! recovery deletes the fragments. Until then, other writes of the same transaction wait, but the watermark
-//! may advance: TiDB fetches the commit_ts only after the acknowledgement, so it is above the watermark.
+//! recovery deletes the fragments. Until then, other writes of the same transaction wait, but the watermark may
+//! advance: TiDB fetches the commit_ts only after the acknowledgement, so the commit_ts will be above the
+//! watermark.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -36,7 +37,7 @@ pub(crate) struct Committer {
     buffers: Buffers,
     /// Bytes written to `bundle` and `pending` since the last flush of these column families.
     pub(crate) prewrite_bytes: usize,
-    /// Bytes of watermarks that were written without a batch since everything was flushed.
+    /// Bytes of standalone watermark writes since the last flush of all column families.
     pub(crate) watermark_bytes: usize,
     pub(crate) last_sync_duration: Duration,
     /// The watermark in `meta`.
@@ -126,7 +127,7 @@ impl Committer {
     /// Commits the small writes that have arrived while the writer handles a large one. Defers other
     /// commands, large prewrites, and writes of the transaction `current`, whose fragments are being written.
     ///
-    /// If a batch fails, the callers of the other batches still get their results.
+    /// If a batch fails, the callers of the remaining batches still get their results.
     pub(crate) fn commit_small_writes(&mut self, current: Option<StartTs>) -> Result<(), Error> {
         let (mut entries, mut bytes) = (Vec::new(), 0);
         let mut result = Ok(());
@@ -227,7 +228,7 @@ fn start_ts_of(write: &Write) -> StartTs {
     }
 }
 
-/// About how many bytes a write adds to a batch.
+/// The approximate number of bytes that a write adds to a batch.
 pub(crate) fn write_size(write: &Write) -> usize {
     64 + match write {
         Write::Prewrite(prewrite) => prewrite.payload.len() + prewrite.key.len(),

@@ -1,13 +1,13 @@
-//! Writes memtables to files, on a thread of its own, so that the writer need not wait.
+//! Flushes memtables on a separate thread, so that the writer need not wait.
 //!
 //! The flusher works in cycles. Each cycle has these steps:
 //!
 //! 1. Flush the column family `log`. The records that the writer has put there before the cycle are now
 //!    durable.
 //! 2. Delete the prewrites and markers of exactly these records: first large prewrites, then entries of
-//!    bundles, then markers in `commit`. So no marker is deleted before its prewrite. This order matters
-//!    after a crash: a prewrite without a marker would look unresolved, but for a marker without a prewrite,
-//!    the writer finds the record in `log`.
+//!    bundles, then markers in `commit`. So no marker is deleted before its prewrite. This order matters after
+//!    a crash. A prewrite without a marker would look unresolved. A marker without a prewrite is harmless,
+//!    because the writer finds the record in `log`.
 //! 3. Flush the other column families, so that RocksDB can delete old write-ahead logs. The flusher skips
 //!    this step while their memtables are small: the next cycle deletes most of their entries, which then
 //!    never reach a file.
@@ -15,10 +15,10 @@
 //! **Invariant:** each acknowledged commit is in a flushed `log` file, or its prewrite and its marker are in
 //! the write-ahead log or in flushed files of `bundle`, `pending` and `commit`.
 //!
-//! Captured records have neither prewrites nor markers: after a crash, the pump captures them again. They have
-//! a rule of their own, for which the first step also stores the watermark.
+//! Captured records have neither prewrites nor markers: after a crash, the pump captures them again. For them,
+//! step 1 also stores the watermark, which maintains a second invariant.
 //!
-//! **Invariant:** the stored watermark of a captured store is not above the records in flushed `log` files.
+//! **Invariant:** in a captured store, all records up to the stored watermark are in flushed `log` files.
 //!
 //! The deletions need no sync. If a power failure loses them, recovery writes the same records under the same
 //! keys again. Any failure poisons the store.
@@ -62,7 +62,8 @@ pub(crate) fn run_cycle(shared: &Shared, db: &Db, cycle: &Cycle) -> Result<(), E
     if let Some(watermark) = captured_through {
         let mut batch = db.batch(64);
         batch.put(Cf::Meta, meta::WATERMARK, &checked::encode(&meta::encode_number(watermark.raw())));
-        // Synced, because TiKV may then delete the versions that the pump would need to capture these records again.
+        // Sync, because once this watermark is reported, TiKV may delete the versions needed to capture these
+        // records again.
         db.write(batch, Durability::Synced)?;
         shared.set_stored_watermark(*watermark);
     }

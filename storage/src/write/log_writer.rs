@@ -1,5 +1,6 @@
-//! Copies finished records into the column family `log`, in order and without the write-ahead log. Until
-//! `log` is flushed, the prewrites and markers of these records stay, so that recovery can repeat the copy.
+//! Copies finished records into the column family `log`, in order and without the write-ahead log. Until `log`
+//! is flushed, the store keeps the prewrites and markers of these records, so that recovery can repeat the
+//! copy.
 
 use std::sync::Arc;
 
@@ -90,8 +91,8 @@ impl LogWriter {
                 RecordKind::MissingPrewrite => {
                     stats.missing_prewrites += 1;
                     if marker_location != MarkerLocation::OwnKey {
-                        // Move the marker out of its bundle. Otherwise the whole bundle would stay as long as
-                        // the gap.
+                        // Move the marker out of its bundle. Otherwise the whole bundle would have to be kept
+                        // as long as the gap.
                         self.put_marker(record, &mut gap_markers)?;
                         self.deletions.push(DeleteAfterFlush {
                             start_ts,
@@ -147,8 +148,7 @@ impl LogWriter {
 
     /// Writes captured records into `log`. The caller has checked their order.
     ///
-    /// A batch may end between any two fragments: after a crash, only the records up to the stored watermark
-    /// count.
+    /// A batch may end between any two fragments: after a crash, records above the stored watermark are ignored.
     pub(crate) fn write_captured(&mut self, fragments: &[Fragment]) -> Result<LogWriteStats, Error> {
         let mut stats = LogWriteStats::default();
         if fragments.is_empty() {
@@ -175,7 +175,7 @@ impl LogWriter {
         Ok(stats)
     }
 
-    /// Returns whether `log` already has a record. If so, its marker will be deleted after the next flush.
+    /// Returns whether `record` is already in `log`. If so, its marker will be deleted after the next flush.
     pub(crate) fn skip_if_in_log(&mut self, record: &FinishedRecord) -> Result<bool, Error> {
         let in_log = self.db.contains(Cf::Log, &LogKey::first_fragment_of(record.id()).encode())?;
         if in_log {

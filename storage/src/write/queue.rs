@@ -16,11 +16,11 @@ use crate::write::acks::WriteGroup;
 pub(crate) enum WriterCommand {
     /// Store these writes.
     Writes(WriteGroup),
-    /// Store captured records, let readers see them up to this commit_ts, and send the result.
+    /// Store captured records, advance the watermark to this commit_ts, and send the result.
     Captured(Vec<Fragment>, CommitTs, SyncSender<Result<(), Error>>),
-    /// Try to let readers see more records, because a timestamp was offered.
+    /// Try to advance the watermark, because a timestamp was offered.
     Advance,
-    /// Forget the missing transactions (gaps) at or below this commit_ts, which GC has reached.
+    /// Forget the gaps at or below this commit_ts, the new safe point.
     ForgetGaps(CommitTs),
     /// Flush everything to files, and send the result.
     Flush(SyncSender<Result<(), Error>>),
@@ -32,8 +32,8 @@ struct State {
     /// The number of writes in `commands`.
     writes: usize,
     is_closed: bool,
-    /// While the writer sleeps: wake it once there are this many writes, or an urgent command. Waking it
-    /// earlier would only cost a system call.
+    /// Set while the writer sleeps. Wake the writer once this many writes are queued, or for an urgent command.
+    /// Waking it earlier would waste a system call.
     wake_at_writes: Option<usize>,
 }
 
@@ -113,10 +113,10 @@ impl Queue {
 
 /// Decides how long the writer waits for more writes before it syncs a batch.
 ///
-/// Clients that were just acknowledged often write again at once. Waiting for them doubles the batch and
-/// halves the number of syncs. The writer waits until as many writes have arrived as were in flight before,
-/// but no longer than two to six syncs take, and at most 4 ms. If waits keep timing out, it skips them for up
-/// to 62 batches.
+/// Clients that were just acknowledged often write again at once. Waiting for them doubles the batch and halves
+/// the number of syncs. The writer waits until the queue holds as many writes as were last in flight. The wait
+/// is limited to the duration of two to six syncs, and to 4 ms. After repeated timeouts, the writer stops
+/// waiting for up to 62 batches.
 #[derive(Debug, Default)]
 pub(crate) struct GroupCommitWait {
     last_batch_writes: usize,
@@ -130,8 +130,8 @@ pub(crate) struct GroupCommitWait {
 impl GroupCommitWait {
     const MAX_WAIT: Duration = Duration::from_millis(4);
 
-    /// Returns the number of writes that were in flight, and how long to wait for the same number again, if
-    /// at all. In flight were the writes of the last batch, and the `queued` ones, which have arrived since.
+    /// Returns the number of writes in flight, and how long to wait for that many to be queued (`None`: do not
+    /// wait). The count is the size of the last batch plus the `queued` writes that have arrived since.
     fn plan_wait(&mut self, queued: usize) -> (usize, Option<Duration>) {
         let in_flight = self.last_batch_writes + queued;
         if in_flight < 2 {
@@ -141,7 +141,7 @@ impl GroupCommitWait {
             self.batches_to_skip -= 1;
             return (in_flight, None);
         }
-        // The more writes share a sync, the longer a wait is worth it.
+        // The more writes share a sync, the longer it pays to wait.
         let syncs = u32::try_from(in_flight / 10).unwrap_or(u32::MAX).clamp(2, 6);
         (in_flight, Some((syncs * self.last_sync_duration).min(Self::MAX_WAIT)))
     }
@@ -151,7 +151,7 @@ impl GroupCommitWait {
             self.recent_timeouts = 0;
         } else {
             self.recent_timeouts = (self.recent_timeouts + 1).min(6);
-            // Skip none after the first timeout, which may be chance.
+            // Do not back off after the first timeout, which may be a one-off.
             self.batches_to_skip = (1 << self.recent_timeouts) - 2;
         }
     }

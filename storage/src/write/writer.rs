@@ -1,4 +1,4 @@
-//! The writer thread, which alone builds batches and moves the watermark (the end of what readers see).
+//! The writer thread. Only this thread builds batches and advances the watermark, up to which readers see records.
 //!
 //! After each batch, the writer copies the records that the watermark can now cover into the column family
 //! `log`, and then shows readers the new watermark. Another thread, the flusher, writes files. If the flusher
@@ -30,9 +30,9 @@ use crate::write::log_writer::LogWriter;
 use crate::write::queue::{GroupCommitWait, WriterCommand};
 use crate::{Error, Prewrite, Write};
 
-/// Even without writes, the stored watermarks slowly fill the write-ahead log. Once they take
-/// `prewrite_flush_bytes` divided by this number, the writer flushes everything, so that RocksDB can delete
-/// the old log. By default, this happens after 5 MiB, or about 130,000 watermarks.
+/// Even in an idle store, watermark updates slowly fill the write-ahead log. Once they add up to
+/// `prewrite_flush_bytes` divided by this number, the writer flushes everything, so that RocksDB can delete the
+/// old log. By default, this happens after 5 MiB, or about 130,000 updates.
 const WATERMARK_FLUSH_DIVISOR: usize = 32;
 
 pub(crate) struct Writer {
@@ -217,7 +217,7 @@ impl Writer {
         self.flush_if_full()
     }
 
-    /// If there is enough for a file, lets the flusher write it. Waits if the flusher is two files behind.
+    /// Starts a flush cycle if one is due. Waits if the flusher is two files behind.
     fn flush_if_full(&mut self) -> Result<(), Error> {
         let tuning = &self.shared.tuning;
         let has_bytes_for = |files: usize| {
@@ -241,8 +241,8 @@ impl Writer {
             self.shared.health.check()?;
         }
         let deletions = self.log_writer.take_deletions();
-        // Each flush of `log` begins a new write-ahead log. Captured records write little to it, so flush that at
-        // once: RocksDB can then delete the old one.
+        // Each flush of `log` begins a new write-ahead log. A captured store writes little to that log, so
+        // flush the other column families right away. RocksDB can then delete the old log.
         let flush_others = is_captured
             || many_watermarks
             || 2 * self.committer.prewrite_bytes >= tuning.prewrite_flush_bytes;
@@ -274,7 +274,7 @@ impl Writer {
             .map_err(|error| self.shared.health.poison(&error))
     }
 
-    /// Deletes what is stored of missing transactions (gaps) at or below `safe_point`, which GC has reached.
+    /// Deletes the markers and prewrites of the gaps at or below `safe_point`.
     fn forget_gaps(&mut self, safe_point: CommitTs) -> Result<(), Error> {
         let forgotten = self.shared.pairing.lock().take_gaps_through(safe_point);
         if forgotten.is_empty() {
