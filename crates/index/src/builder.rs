@@ -1,4 +1,4 @@
-//! Collects what the records of a part of the log changed, and divides it into blocks.
+//! Divides a part of the log into blocks, and collects the tables and rows that each block changes.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -13,16 +13,18 @@ use crate::key_filter;
 use crate::key_hash::hash_key;
 use crate::records::StoredRecord;
 
-/// A block ends after so many bytes of payload.
+/// A block is closed once it has this many bytes of payload.
 const BLOCK_BYTES: u64 = 1 << 20;
-/// No block has records of two minutes. So their changes can be counted by minute.
+/// A block never crosses a minute boundary, so changes can be counted per minute.
 const BLOCK_MILLIS: u64 = 60_000;
-/// A table counts as changed from so many milliseconds before its schema change to as many after it.
+/// A table counts as changed for this many milliseconds before and after a change to its schema.
 ///
-/// TiDB uses a new schema some time before it writes the DDL's binlog, and often to another pump. So a reader may decode these rows by the old
-/// schema or by the new one, which depends on where it starts.
+/// TiDB starts using a new schema some time before it writes the DDL's binlog, which often goes to another
+/// pump. So a reader may decode rows in this window with the old or the new schema, depending on where it
+/// starts.
 pub(crate) const SCHEMA_CHANGE_MILLIS: u64 = 120_000;
-/// The memory for keys is limited. If a transaction changes more rows, the filter excludes no rows of its tables.
+/// Limits the memory for a block's keys. If a table has keys beyond this limit, the block's filter is not used
+/// for that table.
 const MAX_BLOCK_KEYS: usize = 8 << 20;
 
 /// Builds the content of one index file.
@@ -31,8 +33,9 @@ pub(crate) struct FileBuilder {
     after: CommitTs,
     tables: Vec<TableEntry>,
     table_numbers: HashMap<TableEntry, u32>,
-    /// The tables by the addresses of their definition and of their database's name. The values keep both alive. The decoder makes new names
-    /// when it loads schema changes, so [`KnownTable::changed_at`] is never outdated.
+    /// A cache of tables, keyed by the addresses of the table definition and of the database name. The values
+    /// keep both allocations alive. The decoder allocates new names when it loads schema changes, so
+    /// [`KnownTable::changed_at`] is never stale.
     known_tables: HashMap<(usize, usize), Arc<KnownTable>>,
     blocks: Vec<BlockEntry>,
     counts: Vec<BlockCounts>,
@@ -45,7 +48,8 @@ struct KnownTable {
     number: u32,
     key_columns: Option<Vec<usize>>,
     is_system: bool,
-    /// When the table got another name or key, in milliseconds since 1970. 0: at an unknown time.
+    /// The times at which the table's name or key changed, in milliseconds since 1970. 0 means that the time is
+    /// unknown.
     changed_at: Vec<u64>,
     table: TableRef,
 }
@@ -114,8 +118,9 @@ impl FileBuilder {
         last.map(|block| CommitTs::new(block.through))
     }
 
-    /// Whether this record begins a new block. All records with one commit_ts are in the same block, because a scan cannot start between
-    /// them. DDLs are apart from rows, because every reader needs the DDLs.
+    /// Whether this record begins a new block. All records with one commit_ts are in the same block, because a
+    /// scan cannot start between them. DDLs go into separate blocks from rows, because every reader needs the
+    /// DDLs.
     pub(crate) fn begins_block(&self, commit_ts: CommitTs, is_ddl: bool) -> bool {
         let minute = |ts: u64| CommitTs::new(ts).ts().physical() / BLOCK_MILLIS;
         self.block.as_ref().is_none_or(|OpenBlock { entry, .. }| {
@@ -293,7 +298,7 @@ impl OpenBlock {
     fn add_key(&mut self, known: &KnownTable, row: &Row) {
         let table = &known.table.table;
         match known.key_columns.as_ref().and_then(|columns| row_key_hash(table, columns, row)) {
-            // Both images of an update mostly have the same key.
+            // The before and after images of an update usually have the same key.
             Some(hash) if self.keys.last() == Some(&hash) => {}
             Some(hash) if self.keys.len() < MAX_BLOCK_KEYS => self.keys.push(hash),
             _ => {
@@ -328,7 +333,7 @@ impl OpenBlock {
     }
 }
 
-/// Hashes the key of a row. `None`: a column of the key has no value.
+/// Hashes the key of a row. Returns `None` if a key column has no value.
 fn row_key_hash(table: &Table, columns: &[usize], row: &Row) -> Option<u64> {
     let text = |offset: &usize| row.get(*offset)?.as_ref()?.to_text(table.columns.get(*offset)?);
     let values: Vec<Vec<u8>> = columns.iter().map(text).collect::<Option<_>>()?;

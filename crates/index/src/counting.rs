@@ -1,4 +1,4 @@
-//! Counts the changes of blocks from the index, and finds the blocks that can have the largest transactions.
+//! Counts changes from the index alone, and finds the blocks that may contain the largest transactions.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -9,7 +9,7 @@ use binlog_types::Range;
 use crate::format::{BlockCounts, BlockEntry, TableEntry};
 use crate::selection::{Counting, SelectedRows};
 
-/// A block with its counts, and the selection of each table of the file.
+/// A block with its counts, and the selected rows of each table in the file.
 #[derive(Clone, Copy)]
 pub(crate) struct CountedBlock<'a> {
     pub(crate) entry: &'a BlockEntry,
@@ -18,8 +18,8 @@ pub(crate) struct CountedBlock<'a> {
     pub(crate) selected: &'a [SelectedRows],
 }
 
-/// The most rows of a transaction, the most deleted rows, or the longest time. Without the rows of single transactions, this is known only to
-/// be in an interval.
+/// A maximum over the transactions of a block: changed rows, deleted rows, or duration. For a subset of the
+/// tables, the index has only per-table maxima, so we know only a lower and an upper bound.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Maximum {
     pub(crate) at_least: u64,
@@ -41,12 +41,13 @@ impl CountedBlock<'_> {
         self.selected.get(number).is_some_and(|rows| !rows.is_empty())
     }
 
-    /// The selected tables, as positions in the lists of the block, with their numbers in the file.
+    /// The selected tables, as pairs of (position in the block's lists, table number in the file).
     fn selected_tables(&self) -> Vec<(usize, usize)> {
         self.entry.table_numbers().enumerate().filter(|(_, number)| self.is_selected(*number)).collect()
     }
 
-    /// Whether exactly the tables are selected that are no system tables. The totals of the block count these.
+    /// Whether all user tables of the block, and no system tables, are selected. The block's totals cover
+    /// exactly that set.
     fn selects_user_tables(&self) -> bool {
         self.entry
             .table_numbers()
@@ -62,8 +63,8 @@ impl CountedBlock<'_> {
             && !self.has_changed_tables()
     }
 
-    /// Whether a table that may be selected got another name or key at about this time. Then the reader has to find out by which name it knows
-    /// the table.
+    /// Whether the name or key of a possibly selected table changed near the time of this block. If so, the
+    /// block must be read, because only the reader knows which name it uses for the table.
     fn has_changed_tables(&self) -> bool {
         let is_wanted =
             |number: usize| self.selected.get(number).is_none_or(|rows| *rows != SelectedRows::None);
@@ -74,7 +75,7 @@ impl CountedBlock<'_> {
             })
     }
 
-    /// The number of transactions with a row in a selected table. `None`: the index does not tell.
+    /// The number of transactions with a row in a selected table. Returns `None` if the index cannot determine it.
     pub(crate) fn transactions(&self) -> Option<u64> {
         let selected = self.selected_tables();
         let sum =
@@ -124,8 +125,8 @@ fn value(list: &[u64], position: usize) -> u64 {
     list.get(position).copied().unwrap_or(0)
 }
 
-/// Finds the blocks that can have one of the `top` largest or longest transactions, or the one with the most deleted rows. If transactions are
-/// equally large, the first ones count.
+/// Finds the blocks that may contain one of the `top` largest or longest transactions, or the transaction with
+/// the most deleted rows. Ties go to the earlier transaction.
 pub(crate) fn blocks_with_top_transactions(blocks: &[BlockMaxima], top: usize) -> BTreeSet<u64> {
     let mut found = BTreeSet::new();
     add_top_blocks(&mut found, blocks, top, |block| block.rows);
@@ -145,7 +146,8 @@ fn add_top_blocks(
     }
     let mut lowest: Vec<u64> = blocks.iter().map(|block| maximum(block).at_least).collect();
     lowest.sort_unstable_by(|a, b| b.cmp(a));
-    // So many blocks have a transaction of at least this size. A smaller one is not among the `top` largest.
+    // At least `top` blocks contain a transaction of size `limit` or larger. So no smaller transaction is among
+    // the `top` largest.
     let limit = lowest.get(top - 1).copied().unwrap_or(0);
     let mut missing =
         top.saturating_sub(blocks.iter().filter(|block| maximum(block).at_least > limit).count());
@@ -186,7 +188,7 @@ impl CountSum {
         }
     }
 
-    /// Returns the sums with the names of the tables, and starts again at zero.
+    /// Returns the sums with the names of the tables, and resets the sums.
     pub(crate) fn take(&mut self, tables: &[TableEntry]) -> Vec<wire::IntervalCounts> {
         let table_counts = |(number, [inserted, updated, deleted]): (usize, [u64; 3])| {
             let TableEntry { database, name, .. } = tables.get(number)?.clone();

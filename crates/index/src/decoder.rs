@@ -16,8 +16,8 @@ use crate::records::{Payload, StoredRecord};
 
 /// Decodes the rows of a store.
 ///
-/// A DDL's binlog may be in the store of another pump. So the decoder does not wait for DDLs, but uses the newest schema version of the records
-/// that it has decoded.
+/// A DDL's binlog may be in the store of another pump. So the decoder does not wait for DDLs, but uses the
+/// newest schema version of the records that it has decoded.
 #[derive(Debug)]
 pub(crate) struct Decoder {
     store: Store,
@@ -51,7 +51,7 @@ impl Decoder {
         self.interpreter.skipped_rows()
     }
 
-    /// Loads the schema changes that the store knows by now.
+    /// Loads the schema changes that the store has received since the last load.
     ///
     /// # Errors
     /// When the store cannot be read.
@@ -62,7 +62,7 @@ impl Decoder {
         Ok(())
     }
 
-    /// Decodes a record. Calls `add_rows` for its rows, in one or several parts. The record must be no DDL.
+    /// Decodes a record. Passes its rows to `add_rows`, in one or more chunks. The record must not be a DDL.
     ///
     /// # Errors
     /// When the store cannot be read.
@@ -150,9 +150,9 @@ impl Decoder {
         }
     }
 
-    /// Loads the schema history up to `needed`. False: the store does not have it yet.
+    /// Loads the schema history up to `needed`. Returns `false` if the store does not have that version yet.
     fn load_versions(&mut self, needed: SchemaVersion) -> Result<bool, Error> {
-        // Read the version first, so that everything up to it is in the entries.
+        // Read the version first, so that `entries` includes everything up to that version.
         let complete = self.store.schema_version();
         if complete < needed {
             return Ok(false);

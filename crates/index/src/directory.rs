@@ -1,4 +1,5 @@
-//! The directory with the index files of a store. The name of each file says which range it covers: `AFTER-THROUGH.index`.
+//! The directory with the index files of a store. The name of each file says which range it covers:
+//! `AFTER-THROUGH.index`.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -27,7 +28,8 @@ pub(crate) struct FileName {
 }
 
 impl IndexDirectory {
-    /// The index of the store in `store_path`. It is beside the store: `DATA-DIR/index` for `DATA-DIR/binlog`. There may be none.
+    /// The index of the store in `store_path`. The index directory is next to the store: `DATA-DIR/index` for
+    /// `DATA-DIR/binlog`. It need not exist.
     pub fn of_store(store_path: &Path, store: StoreUuid) -> Self {
         IndexDirectory { path: store_path.with_file_name("index"), store }
     }
@@ -37,7 +39,7 @@ impl IndexDirectory {
         &self.path
     }
 
-    /// The bytes that the files take.
+    /// The total size of the files, in bytes.
     pub fn size(&self) -> u64 {
         let Ok(entries) = fs::read_dir(&self.path) else { return 0 };
         entries.flatten().filter_map(|entry| entry.metadata().ok()).map(|metadata| metadata.len()).sum()
@@ -65,7 +67,7 @@ impl IndexDirectory {
         IndexFile::open(&file.path, self.store, file.range)
     }
 
-    /// Writes a file. After a crash, the file is there completely or not at all.
+    /// Writes a file atomically: a crash never leaves a partial index file.
     pub(crate) fn write(
         &self,
         mut outline: Outline,
@@ -81,7 +83,7 @@ impl IndexDirectory {
         replace_file(&path, &bytes).map_err(Error::file(&path))
     }
 
-    /// Deletes the files for which `is_obsolete` is true, and what a killed indexer has left.
+    /// Deletes the files for which `is_obsolete` is true, and temporary files left by a killed indexer.
     pub(crate) fn remove_files(&self, is_obsolete: impl Fn(Range) -> bool) -> Result<(), Error> {
         for file in self.files()?.iter().filter(|file| is_obsolete(file.range)) {
             remove(&file.path)?;

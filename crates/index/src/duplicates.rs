@@ -1,26 +1,28 @@
-//! Finds the parts of a store whose records another store may have, too.
+//! Finds the ranges in which another store may hold copies of this store's records.
 //!
-//! If a pump does not answer in time, TiDB writes the prewrite to another one, and sends the commit only there. The first pump may have stored
-//! the prewrite. Then it asks TiKV for the outcome, and has the same record. Readers drop such duplicates, but cannot do so with counts. So they
-//! read these parts instead of counting them.
+//! If a pump does not answer in time, TiDB resends the prewrite to another pump, and sends the commit only
+//! there. The first pump may still have stored the prewrite. In that case it gets the outcome from TiKV, and
+//! ends up with the same record. Readers can drop duplicate records, but cannot deduplicate counts. So they
+//! read these ranges instead of counting them.
 
 use binlog_types::Range;
 
 use crate::directory::IndexDirectory;
 use crate::format::BlockEntry;
 
-/// More ranges than this are joined with their neighbours, because they are sent to the other pumps.
+/// Limits the size of the result, which is sent to the other pumps. Above the limit, neighbouring ranges are
+/// merged.
 const MAX_RANGES: usize = 10_000;
 
 /// Returns the parts of `range` in which another store may have the same records. Includes the parts without an index.
 ///
-/// If two stores have the same record, at least one of them returns a range with it.
+/// If two stores have the same record, at least one of them returns a range that contains the record.
 pub fn possible_duplicates(directory: &IndexDirectory, range: Range) -> Vec<Range> {
     let files = directory.files().unwrap_or_default();
     let mut found = Vec::new();
     let mut position = range.after;
     for name in files.iter().filter(|name| name.range.overlaps(range)) {
-        // A scan reports the error.
+        // Treat the file as missing. The scan will report the error.
         let Ok(file) = directory.open(name) else { continue };
         found.push(Range { after: position, through: name.range.after });
         let blocks = file.outline.blocks.iter().filter(|block| block.may_have_duplicates);

@@ -1,4 +1,4 @@
-//! The bytes of an index file.
+//! The layout of an index file.
 //!
 //! ```text
 //! header    magic, version, sizes and checksums of the next two parts, checksum of the header
@@ -7,8 +7,8 @@
 //! filters   the filter of the row keys of each block, one after the other
 //! ```
 //!
-//! Most readers need only the outline and a few filters, so counts and filters are apart from it. A version that this program does not know
-//! counts as damage, so the indexer writes the file again.
+//! Most readers need only the outline and a few filters, so counts and filters are stored separately. A file
+//! with an unknown version is treated as damaged, so the indexer rebuilds it.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
@@ -21,11 +21,11 @@ use crate::error::Error;
 use crate::key_filter;
 
 const MAGIC: &[u8; 8] = b"binlogix";
-/// Raise this if the content changes, also if rows are decoded differently or their keys are hashed differently.
+/// Increment this whenever the content changes, including changes to row decoding or key hashing.
 const VERSION: u32 = 2;
 const HEADER_LEN: usize = 48;
 const COMPRESSION_LEVEL: i32 = 3;
-/// The limit of a part before compression.
+/// The maximum uncompressed size of a part.
 const MAX_PART_BYTES: u32 = 512 << 20;
 
 /// The blocks of a file.
@@ -38,10 +38,10 @@ pub(crate) struct Outline {
     pub(crate) after: u64,
     #[prost(uint64, tag = "3")]
     pub(crate) through: u64,
-    /// The tables that changed in the file. Blocks refer to them by their position here.
+    /// The tables that have changed rows in the file's range. Blocks refer to them by their position here.
     #[prost(message, repeated, tag = "4")]
     pub(crate) tables: Vec<TableEntry>,
-    /// In the order of the log, without space between them.
+    /// In log order. Every record in the file's range belongs to a block.
     #[prost(message, repeated, tag = "5")]
     pub(crate) blocks: Vec<BlockEntry>,
 }
@@ -55,12 +55,12 @@ pub(crate) struct TableEntry {
     pub(crate) database: String,
     #[prost(string, tag = "3")]
     pub(crate) name: String,
-    /// The columns of the key, in its order. Empty: the table has no key.
+    /// The key columns, in key order. Empty if the table has no key.
     #[prost(string, repeated, tag = "4")]
     pub(crate) key_columns: Vec<String>,
 }
 
-/// A part of the log: the records above the block before it, up to `through`.
+/// A part of the log: the records after the previous block, up to `through`.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct BlockEntry {
     /// The commit_ts of the first and of the last record.
@@ -77,16 +77,17 @@ pub(crate) struct BlockEntry {
     /// Whether it has DDLs.
     #[prost(bool, tag = "5")]
     pub(crate) has_ddl: bool,
-    /// The tables, ascending, each as the difference from the one before it.
+    /// The table numbers, ascending and delta-encoded.
     #[prost(uint32, repeated, tag = "6")]
     pub(crate) tables: Vec<u32>,
     /// Tables with rows whose keys are not in the filter, as positions in `tables`.
     #[prost(uint32, repeated, tag = "7")]
     pub(crate) tables_without_keys: Vec<u32>,
-    /// Tables that got another name or key at about this time, as positions in `tables`. A reader may know them by the other one.
+    /// Tables whose name or key changed near the time of this block, as positions in `tables`. A reader may
+    /// know such a table by its other name or key.
     #[prost(uint32, repeated, tag = "8")]
     pub(crate) changed_tables: Vec<u32>,
-    /// The filter of the row keys: the number of keys, its length and its checksum.
+    /// The filter of the row keys: its key count, length in bytes, and checksum.
     #[prost(uint64, tag = "9")]
     pub(crate) key_count: u64,
     #[prost(uint64, tag = "10")]
@@ -124,11 +125,11 @@ pub(crate) struct FileCounts {
 /// The numbers of changes in a block. The lists have an element for each table, in the order of [`BlockEntry::tables`].
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct BlockCounts {
-    /// Transactions with a row in a table that is no system table.
+    /// The number of transactions that changed a user table.
     #[prost(uint64, tag = "1")]
     pub(crate) transactions: u64,
-    /// Of these transactions, the most changed rows, the most deleted rows, and the longest time from start to commit in milliseconds.
-    /// Rows in system tables do not count.
+    /// Maxima over these transactions: changed rows, deleted rows, and time from start to commit in
+    /// milliseconds. Rows in system tables are not counted.
     #[prost(uint64, tag = "2")]
     pub(crate) most_rows: u64,
     #[prost(uint64, tag = "3")]
@@ -141,7 +142,7 @@ pub(crate) struct BlockCounts {
     pub(crate) updated: Vec<u64>,
     #[prost(uint64, repeated, tag = "7")]
     pub(crate) deleted: Vec<u64>,
-    /// Transactions that changed the table, and the same maxima for its rows.
+    /// Per table: the number of transactions that changed it, then the same three maxima, counting only its rows.
     #[prost(uint64, repeated, tag = "8")]
     pub(crate) table_transactions: Vec<u64>,
     #[prost(uint64, repeated, tag = "9")]

@@ -9,7 +9,7 @@ use crate::directory::IndexDirectory;
 use crate::error::Error;
 use crate::records::{RecordReader, StoredRecord};
 
-/// A file ends after so many blocks, or at a full hour.
+/// A file is closed after this many blocks, or on the hour.
 const FILE_BLOCKS: usize = 64;
 const FILE_MILLIS: u64 = 3_600_000;
 
@@ -18,7 +18,7 @@ const FILE_MILLIS: u64 = 3_600_000;
 pub enum Progress {
     /// It has written a file, and can continue.
     FileWritten,
-    /// It has read everything that is old enough.
+    /// It has read all records that are old enough to index.
     UpToDate,
     /// It waits until the pump knows the schema of the next record.
     NeedsSchema,
@@ -28,7 +28,7 @@ pub enum Progress {
 
 /// Builds the index of a store.
 ///
-/// It stays two minutes behind the watermark. By then, the store knows the schema changes that concern the records.
+/// It stays two minutes behind the watermark. By then, the store knows all schema changes that affect the records.
 #[derive(Debug)]
 pub struct Indexer {
     store: Store,
@@ -39,7 +39,7 @@ pub struct Indexer {
 /// A file whose content is still in memory.
 #[derive(Debug)]
 struct UnfinishedFile {
-    /// Where the next file begins, which exists already. Files can be missing between others.
+    /// The start of the next existing file, if this file fills a hole in the index. Otherwise `CommitTs::MAX`.
     limit: CommitTs,
     builder: FileBuilder,
     records: RecordReader,
@@ -47,7 +47,8 @@ struct UnfinishedFile {
 }
 
 impl Indexer {
-    /// Creates an indexer. Deletes files that describe records above the watermark, as the index of another copy of the store may.
+    /// Creates an indexer. Deletes files that cover records above the watermark. Such files may come from
+    /// another copy of the store.
     ///
     /// # Errors
     /// When the files cannot be listed or deleted.
@@ -57,7 +58,7 @@ impl Indexer {
         Ok(Indexer { store, directory, unfinished: None })
     }
 
-    /// The commit_ts up to which records are old enough.
+    /// The commit_ts up to which records are old enough to index.
     fn newest_position(&self) -> CommitTs {
         let millis = self.store.watermark().ts().physical();
         CommitTs::from(Ts::compose(millis.saturating_sub(SCHEMA_CHANGE_MILLIS), 0))
@@ -66,7 +67,7 @@ impl Indexer {
     /// Reads new records until a file is written or everything is read. Also deletes the files of purged records.
     ///
     /// # Errors
-    /// When the store or the index cannot be read or written. The indexer then begins the file again.
+    /// When the store or the index cannot be read or written. The indexer then restarts the unfinished file.
     pub fn advance(&mut self, is_stopped: &dyn Fn() -> bool) -> Result<Progress, Error> {
         let mut file = match self.unfinished.take() {
             Some(file) => file,
@@ -105,7 +106,8 @@ impl Indexer {
         Ok(progress)
     }
 
-    /// Writes the unfinished file, before the pump stops. Does nothing if the indexer has just begun to read a part of the log.
+    /// Writes the unfinished file, before the pump stops. Does nothing if the file is empty, or if its last
+    /// record is above the position up to which reading is complete.
     ///
     /// # Errors
     /// When the file cannot be written.
@@ -126,8 +128,9 @@ impl Indexer {
         self.begin_file(Some((through, records, decoder)))
     }
 
-    /// Finds the first records without an index, and begins a file for them. `previous` is the end of the last file with the state there.
-    /// `None`: all records that are old enough have an index.
+    /// Finds the first unindexed records, and begins a file for them. `previous` holds the end of the file just
+    /// written, and its reader and decoder for reuse. Returns `None` if all records that are old enough are
+    /// indexed.
     fn begin_file(
         &self,
         previous: Option<(CommitTs, RecordReader, Decoder)>,
@@ -158,7 +161,7 @@ impl Indexer {
 }
 
 impl UnfinishedFile {
-    /// Whether the file is old enough to end at `position`, although it has few blocks.
+    /// Whether the file must end before it is full, because `position` is in a later hour than its first record.
     fn is_due(&self, position: CommitTs) -> bool {
         let hour = |ts: CommitTs| ts.ts().physical() / FILE_MILLIS;
         self.builder.first_commit_ts().is_some_and(|first| hour(first) != hour(position))
@@ -172,7 +175,7 @@ impl UnfinishedFile {
         is_new_ts && (is_full || self.is_due(commit_ts))
     }
 
-    /// Adds a record to the file. Keeps it for later if its schema is not known yet.
+    /// Adds a record to the file. Puts the record back if its schema is not known yet.
     fn add_record(&mut self, record: StoredRecord, is_stopped: &dyn Fn() -> bool) -> Result<Decoded, Error> {
         let id = record.id;
         if record.is_ddl {
@@ -204,7 +207,7 @@ impl UnfinishedFile {
         if let Decoded::Undecodable(reason) = &decoded {
             tracing::debug!(commit_ts = %id.commit_ts, reason, "the index does not describe a record that cannot be decoded; every scan reads it");
         }
-        // Another reader may still know a table that was just dropped.
+        // Rows of a dropped table were not indexed, but a reader whose schema still has the table may need them.
         if matches!(decoded, Decoded::Undecodable(_)) || self.decoder.skipped_rows() > skipped_before {
             self.builder.mark_always_read();
         }

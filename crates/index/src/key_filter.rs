@@ -1,12 +1,13 @@
-//! A filter of row keys. It says that a key is not in a set, or that it may be.
+//! A probabilistic filter of row keys (a Golomb-coded set). It has false positives, but no false negatives.
 //!
-//! The hashes of the keys are scaled to 128 numbers a key, sorted, and stored as differences in Golomb-Rice code: the quotient by 128 as so
-//! many ones and a zero, then the remainder in 7 bits. That takes 8.6 bits a key, and one in 128 other keys looks like a member.
+//! The hashes of n keys are scaled to the range `0..128 * n`, sorted, and delta-encoded. Each delta is
+//! Golomb-Rice coded: the quotient by 128 in unary (ones, then a zero), then the remainder in 7 bits. The
+//! filter takes 8.6 bits per key, and its false positive rate is 1 in 128.
 
 const REMAINDER_BITS: u32 = 7;
 /// Zeros after the last difference, so that the decoder can always read 8 bytes.
 const PADDING: usize = 8;
-/// The decoder reads so many bits at once, at least.
+/// The minimum number of valid bits in each 8-byte read of the decoder.
 const WINDOW_BITS: u32 = 57;
 
 /// Scales a hash to a number below `count * 128`. Keeps the order of the hashes.
@@ -14,7 +15,7 @@ fn scale(hash: u64, count: u64) -> u64 {
     ((u128::from(hash) * u128::from(count << REMAINDER_BITS)) >> 64) as u64
 }
 
-/// Encodes a set of hashes. Returns their number without duplicates, and the filter.
+/// Encodes a set of hashes. Returns the number of distinct hashes, and the filter.
 pub(crate) fn encode(mut hashes: Vec<u64>) -> (u64, Vec<u8>) {
     hashes.sort_unstable();
     hashes.dedup();
@@ -42,7 +43,7 @@ pub(crate) fn may_contain(count: u64, filter: &[u8], hashes: &[u64]) -> bool {
     let mut reader = BitReader { bytes: filter, position: 0 };
     let mut number = 0;
     for _ in 0..count {
-        // A filter that ends too early is damaged, so it excludes nothing.
+        // A truncated filter is damaged, so report a possible match.
         let Some(difference) = reader.difference() else { return true };
         number += difference;
         while next < number {
@@ -90,7 +91,7 @@ struct BitReader<'a> {
 }
 
 impl BitReader<'_> {
-    /// Reads the next difference. `None`: the filter ends before it.
+    /// Reads the next difference. Returns `None` if the filter is truncated.
     fn difference(&mut self) -> Option<u64> {
         let mut quotient = 0;
         loop {
@@ -108,7 +109,7 @@ impl BitReader<'_> {
         Some(quotient << REMAINDER_BITS | remainder)
     }
 
-    /// The next 57 bits, and perhaps some more.
+    /// Peeks at the next 57 to 64 bits.
     fn window(&self) -> Option<u64> {
         let first_byte = self.position / 8;
         let bytes = self.bytes.get(first_byte..first_byte + 8)?;

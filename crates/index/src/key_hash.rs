@@ -4,8 +4,8 @@ use std::borrow::Cow;
 
 use binlog_types::TableId;
 
-/// Returns a text without the differences that a collation for any case ignores: the case of letters, and spaces at the end. Two texts that
-/// [`RowKey`](crate::RowKey) treats as equal are equal after this.
+/// Normalizes a text as a case-insensitive collation would: converts it to lower case, and strips trailing
+/// spaces. Texts that [`RowKey`](crate::RowKey) treats as equal have the same normalized form.
 pub fn fold_text(text: &[u8]) -> Cow<'_, [u8]> {
     if text.is_ascii() {
         let trimmed = without_trailing_spaces(text);
@@ -38,7 +38,8 @@ pub(crate) fn hash_key<'a>(table: TableId, values: impl IntoIterator<Item = &'a 
     hash
 }
 
-/// Spreads a number over all 64 bits (the finalizer of SplitMix64). The files depend on it, so it must not change.
+/// Spreads a number over all 64 bits (the finalizer of SplitMix64). Index files store the results, so this
+/// function must not change.
 pub(crate) fn mix(number: u64) -> u64 {
     let number = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let number = (number ^ number >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);

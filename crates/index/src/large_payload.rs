@@ -7,7 +7,7 @@ use std::path::Path;
 
 use binlog_catalog::PayloadReader;
 
-/// A payload in a file without a name. The system deletes the file when this is dropped.
+/// A payload in an unlinked temporary file. The operating system frees the file when this value is dropped.
 #[derive(Debug)]
 pub(crate) struct LargePayload {
     file: File,
@@ -17,7 +17,7 @@ pub(crate) struct LargePayload {
 impl LargePayload {
     pub(crate) fn create(directory: &Path) -> Result<Self> {
         fs::create_dir_all(directory)?;
-        // The indexer deletes files with this ending when it starts.
+        // The indexer deletes files with this extension when it starts.
         let path = directory.join("large-transaction.tmp");
         let file =
             OpenOptions::new().read(true).write(true).create(true).truncate(true).mode(0o600).open(&path)?;

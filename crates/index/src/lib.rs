@@ -1,12 +1,13 @@
-//! The index of a store. For each part of the log, a *block*, it says which tables and rows changed, so that readers skip the other blocks.
+//! The index of a store. It divides the log into *blocks*, and records which tables and rows each block
+//! changes, so that readers can skip irrelevant blocks.
 //!
 //! - [`Indexer`] builds the index from the records below the watermark.
 //! - [`SelectiveScan`] reads the records that match a [`Selection`], and skips blocks that cannot contain any.
 //! - [`RowKey`] names a row by its key.
 //! - [`possible_duplicates`] finds records that several stores may have.
 //!
-//! The files are in `DATA-DIR/index/`. They can be deleted at any time: a scan then reads everything, and the pump builds them again. A
-//! damaged file counts as missing. `format.rs` describes the bytes.
+//! The files are in `DATA-DIR/index/`. They can be deleted at any time: a scan then reads everything, and the
+//! pump builds them again. A damaged file counts as missing. `format.rs` describes the file layout.
 
 mod builder;
 mod counting;

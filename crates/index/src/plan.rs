@@ -1,4 +1,4 @@
-//! Decides with the index which parts of the log a scan reads, skips or counts.
+//! Uses the index to decide which parts of the log a scan reads, skips or counts.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -34,7 +34,7 @@ pub(crate) struct Plan {
     deletes_damaged: bool,
     selection: Arc<Selection>,
     store: Store,
-    /// Whether the selection wants a table under one of its names, by the table's id.
+    /// A cache by table id: whether the selection matches any name that the table has ever had.
     wanted_tables: HashMap<i64, bool>,
     files: Vec<FileName>,
     open: Option<OpenFile>,
@@ -96,7 +96,7 @@ impl Plan {
         self.read_blocks = blocks_with_top_transactions(&blocks, counting.top);
     }
 
-    /// Opens a file. `None`: it cannot be read, and the plan forgets it.
+    /// Opens a file. If the file is unreadable, drops it from the plan and returns `None`.
     fn open_file(&mut self, name: &FileName) -> Option<OpenFile> {
         let is_counting = self.selection.counting.is_some();
         let opened = self.directory.open(name).and_then(|file| {
@@ -127,14 +127,14 @@ impl Plan {
         });
         match had_wanted_name {
             false => SelectedRows::None,
-            // Counts are listed by the names at that time.
+            // Counts are reported under the name that the table had at the time of the change.
             true if self.selection.counting.is_some() => SelectedRows::UnderOtherName,
-            // Who reads the rows may need them because the table gets another name later.
+            // The reader may need these rows, because the table has a selected name at another time.
             true => self.selection.rows_of(table),
         }
     }
 
-    /// Reads the range of a file from now on, as if the file did not exist.
+    /// Drops a file from the plan, so that the scan reads the file's whole range.
     fn forget_file(&mut self, range: Range, error: &Error) {
         tracing::warn!(%error, %range, "cannot use a file of the index; reading all binlogs of its range");
         let damaged =
@@ -210,7 +210,7 @@ impl Plan {
     }
 }
 
-/// Whether the record after `position` is in `range`.
+/// Whether the commit_ts just after `position` is in `range`.
 fn is_within(range: Range, position: CommitTs) -> bool {
     range.after <= position && position < range.through
 }
@@ -244,7 +244,7 @@ impl OpenFile {
         if hashes.is_empty() { Ok(false) } else { self.file.may_contain_key(index, &hashes) }
     }
 
-    /// Counts the changes of a block. False: the block must be read.
+    /// Counts the changes of a block. Returns `false` if the block must be read instead.
     fn count(
         &mut self,
         index: usize,

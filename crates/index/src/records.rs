@@ -77,7 +77,7 @@ impl RecordReader {
         self.returned = Some(record);
     }
 
-    /// Returns the next record at or below `through`. `None`: there is none yet.
+    /// Returns the next record at or below `through`. Returns `None` if there is none yet.
     pub(crate) fn next(&mut self, through: CommitTs) -> Result<Option<StoredRecord>, Error> {
         if let Some(record) = self.returned.take() {
             return Ok(Some(record));
@@ -85,7 +85,8 @@ impl RecordReader {
         let Some(first) = self.next_fragment(through)? else { return Ok(None) };
         let id = RecordId { commit_ts: first.commit_ts, start_ts: first.start_ts };
         let is_ddl = first.ddl;
-        // TiDB sends a key with each commit. The resolver, which asks TiKV for missing outcomes, does not.
+        // TiDB's commits carry a key in `extra`. Commits written by the resolver, which asks TiKV for missing
+        // outcomes, do not.
         let is_maybe_duplicate = first.extra.is_empty() && !first.fake;
         if first.last {
             let payload = Payload::Memory(first.payload);
@@ -94,7 +95,7 @@ impl RecordReader {
         let mut memory = BytesMut::from(first.payload.as_ref());
         let mut file = None;
         loop {
-            // The store has all fragments of a record, or its scan fails.
+            // A scan returns all fragments of a record or fails, so `None` is not expected here.
             let Some(fragment) = self.next_fragment(through)? else { return Ok(None) };
             memory.extend_from_slice(&fragment.payload);
             if memory.len() > MAX_MEMORY_BYTES || file.is_some() {

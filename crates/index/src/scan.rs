@@ -10,10 +10,11 @@ use crate::directory::IndexDirectory;
 use crate::plan::Plan;
 use crate::selection::Selection;
 
-/// Reads the records of a range in order, without those that the index excludes. Like a [`Scan`], it sees the store as it was at the start.
+/// Reads the records of a range in order, without those that the index excludes. Like a [`Scan`], it sees the
+/// store as it was at the start.
 ///
-/// The index only says which records are not needed. So a scan also returns some that the selection does not want, and it returns everything
-/// where there is no index.
+/// The index can only rule records out. So a scan may return records that are not selected, and returns all
+/// records of unindexed ranges.
 #[derive(Debug)]
 pub struct SelectiveScan {
     store: Store,
@@ -29,7 +30,7 @@ pub struct SelectiveScan {
 /// The next records of a scan.
 #[derive(Debug, Default)]
 pub struct ScanBatch {
-    /// The fragments. Can be empty before the end, when the scan has skipped a long part.
+    /// The fragments. May be empty even before the end of the scan, after a long skip.
     pub fragments: Vec<Fragment>,
     /// All selected records at or below this commit_ts were returned.
     pub complete_through: CommitTs,
@@ -50,7 +51,8 @@ const _: fn() = || {
 };
 
 impl SelectiveScan {
-    /// Starts to read `range`, up to the watermark. With `deletes_damaged`, deletes damaged index files, so that the indexer writes them again.
+    /// Starts to read `range`, up to the watermark. With `deletes_damaged`, deletes damaged index files, so
+    /// that the indexer writes them again.
     ///
     /// # Errors
     /// As [`Store::scan`].
@@ -63,7 +65,7 @@ impl SelectiveScan {
     ) -> Result<Self, Error> {
         let through = range.through.min(store.watermark()).max(range.after);
         let range = Range { after: range.after, through };
-        // Checks the safe point.
+        // Fails if the start of the range is purged.
         let scan = store.scan(range)?;
         let plan = selection
             .map(|selection| Plan::new(store.clone(), directory.clone(), deletes_damaged, selection, range));

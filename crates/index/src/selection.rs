@@ -10,7 +10,7 @@ use crate::key_hash::hash_key;
 /// Names a row by its key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RowKey {
-    /// The names of the columns. Empty: the columns of the table's key, in its order.
+    /// The names of the columns. If empty, `values` refers to the table's key columns, in key order.
     pub columns: Vec<String>,
     /// The values as text.
     pub values: Vec<Vec<u8>>,
@@ -27,15 +27,15 @@ pub struct Selection {
     pub counting: Option<Counting>,
 }
 
-/// How to count changes. The transactions that can be among the largest or longest ones are read, not counted.
+/// How to count changes. Transactions that may be among the largest or longest are read, not counted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counting {
-    /// Counts are by table and by interval of this length in milliseconds.
+    /// The length of a counting interval, in milliseconds. Counts are grouped by table and interval.
     pub interval_millis: u64,
     /// How many of the largest and longest transactions the reader needs.
     pub top: usize,
-    /// Read these ranges instead of counting, because several stores may have the same records. Sorted and joined. See
-    /// [`possible_duplicates`](crate::possible_duplicates).
+    /// Read these ranges instead of counting, because several stores may have the same records. The ranges are
+    /// sorted and merged. See [`possible_duplicates`](crate::possible_duplicates).
     pub uncounted: Vec<Range>,
 }
 
@@ -123,7 +123,7 @@ impl Selection {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SelectedRows {
     None,
-    /// None, but the table had or will have a name that is selected.
+    /// No rows, but the table has a selected name at another time.
     UnderOtherName,
     /// The rows whose keys have these hashes.
     Keys(Vec<u64>),
@@ -137,7 +137,8 @@ impl SelectedRows {
 }
 
 impl RowKey {
-    /// The hash of this key in a table. `None`: the columns are not those of the table's key, so every row may match.
+    /// The hash of this key in a table. Returns `None` if the columns do not match the table's key, so that any
+    /// row may match.
     fn hash_in(&self, table: &TableEntry) -> Option<u64> {
         if table.key_columns.is_empty() {
             return None;
@@ -147,7 +148,8 @@ impl RowKey {
             self.values.get(position)
         };
         let values: Vec<&Vec<u8>> = match self.columns.is_empty() {
-            // If the number of columns differs, the reader wants to see the rows, to tell the user why it finds nothing.
+            // On a column count mismatch, select all rows, so that the reader can tell the user why nothing
+            // matches.
             true if self.values.len() != table.key_columns.len() => return None,
             true => self.values.iter().collect(),
             false => table.key_columns.iter().map(value_of).collect::<Option<_>>()?,

@@ -18,10 +18,11 @@ struct CaseInsensitiveName {
     lower: String,
 }
 
-/// Returns all names that a table ever had, as (database, table) in lower case. Empty: some are not known.
+/// Returns all names that a table ever had, as (database, table) in lower case. Returns an empty list if any
+/// name is unknown.
 ///
-/// A reader may know a table by the name from before or after a DDL that renames it. So who selects tables without decoding rows has to
-/// consider all names.
+/// A reader may know a renamed table by its old or its new name. So code that selects tables without decoding
+/// rows must consider all names.
 ///
 /// # Errors
 /// As [`Store::schema_object`].
@@ -45,7 +46,7 @@ pub fn table_names(store: &Store, id: i64) -> Result<Vec<(String, String)>, Erro
     Ok(names)
 }
 
-/// Returns all versions of an object, without those that only say that it was dropped.
+/// Returns all versions of an object, except drop markers.
 fn find_objects(store: &Store, kind: ObjectKind, id: i64) -> Result<Vec<SchemaObject>, Error> {
     let entries = store.schema_object(kind as u8, id)?.into_iter();
     let objects = entries.filter_map(|entry| SchemaObject::decode(entry.value).ok());
