@@ -1,4 +1,4 @@
-//! The entries of an action log, which tells who changed a database or the cluster with reparo or binlogctl.
+//! The entries of an action log, which records who changed a database or the cluster with reparo or binlogctl.
 
 use std::fmt;
 
@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{CommitTs, Range, Ts, local_time, parse_ts, utc};
 
-/// The most bytes of each text in an entry, so that the log stays small.
+/// The maximum length in bytes of each text in an entry, so that the log stays small.
 const MAX_TEXT_BYTES: usize = 1000;
 
 /// How an action ended.
@@ -26,17 +26,16 @@ pub enum ActionResult {
     Interrupted,
 }
 
-/// What somebody has changed, or tried to change. As JSON, it has the form that users see and that databases and
-/// registries store.
+/// One change, or attempted change. Its JSON form is both shown to users and stored in databases and registries.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ActionEntry {
-    /// Identifies the action. The entry of its end replaces that of its start.
+    /// Identifies the action. The entry written when the action ends replaces the one written at its start.
     pub id: String,
     /// When it began.
     #[serde(serialize_with = "write_time", deserialize_with = "read_time")]
     pub time: Ts,
-    /// How long it took. None: it has not ended.
+    /// How long it took. `None` if it has not ended.
     pub seconds: Option<u64>,
     /// The user of the operating system.
     pub user: String,
@@ -44,10 +43,10 @@ pub struct ActionEntry {
     pub host: String,
     /// The command line, without passwords.
     pub command: String,
-    /// The start of the binlogs that it concerned, exclusive.
+    /// The start of the binlog range that the action covered, exclusive.
     #[serde(serialize_with = "write_commit_ts", deserialize_with = "read_commit_ts")]
     pub after: Option<CommitTs>,
-    /// The end of these binlogs, inclusive.
+    /// The end of that range, inclusive.
     #[serde(serialize_with = "write_commit_ts", deserialize_with = "read_commit_ts")]
     pub through: Option<CommitTs>,
     /// The number of rows that it changed.
@@ -59,13 +58,13 @@ pub struct ActionEntry {
 }
 
 impl ActionEntry {
-    /// Sets the binlogs that the action concerns. Zero and the maximum mean that the range has no such bound.
+    /// Sets the binlog range that the action covers. Zero and the maximum mean unbounded.
     pub fn set_range(&mut self, range: Range) {
         let bound = |ts: CommitTs| Some(ts).filter(|ts| ![CommitTs::ZERO, CommitTs::MAX].contains(ts));
         (self.after, self.through) = (bound(range.after), bound(range.through));
     }
 
-    /// Sets the end of the action. `now` is the present time.
+    /// Records that the action ended at `now`.
     pub fn end(&mut self, now: Ts, result: ActionResult, detail: &str) {
         self.seconds = Some(now.physical().saturating_sub(self.time.physical()) / 1000);
         self.result = result;
@@ -73,7 +72,7 @@ impl ActionEntry {
         self.detail = detail.lines().rfind(|line| !line.trim().is_empty()).unwrap_or_default().to_owned();
     }
 
-    /// Returns the entry as it is stored: with short texts on one line.
+    /// Returns the entry as it is stored, with `command` and `detail` each truncated and put on one line.
     #[must_use]
     pub fn shortened(&self) -> Self {
         let shorten = |text: &str| {
@@ -88,7 +87,7 @@ impl ActionEntry {
     }
 }
 
-/// Writes the entry for people, on several lines.
+/// Formats the entry as human-readable text, on several lines.
 impl fmt::Display for ActionEntry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let result = match self.result {

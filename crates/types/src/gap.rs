@@ -20,9 +20,9 @@ pub enum GapReason {
     LostOutcome,
     /// Another pump received the binlogs while it used this pump's name.
     OtherPump,
-    /// The pump captures changes from TiKV, and could not read these.
+    /// The pump could not capture the changes in this range from TiKV.
     NotCaptured,
-    /// Another reason, in words.
+    /// Any other reason, as free text.
     Other(String),
 }
 
@@ -72,7 +72,7 @@ pub struct Gap {
 }
 
 impl Gap {
-    /// Makes a gap with a reason in words.
+    /// Makes a gap with a free-text reason.
     pub fn new(range: Range, reason: impl Into<String>) -> Self {
         Gap { range, reason: reason.into().into() }
     }

@@ -7,13 +7,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// What people see instead of a hidden value.
 pub const HIDDEN_VALUE: &str = "******";
 
-/// With this text, the database client begins the message of a server.
+/// The prefix that the database client puts before a server's error message.
 const SERVER_MESSAGE: &str = "error returned from database: ";
 
 static HIDES_VALUES: AtomicBool = AtomicBool::new(false);
 
-/// Hides all values of rows in errors and logs from now on. An error does not know which column a value belongs to, so it
-/// hides the values of all columns.
+/// Hides all values of rows in errors and logs from now on. The column that a value in an error belongs to is
+/// unknown, so the values of all columns are hidden.
 pub fn hide_values() {
     HIDES_VALUES.store(true, Ordering::Relaxed);
 }
@@ -28,13 +28,13 @@ pub fn value_for_message(value: impl Debug) -> String {
     if hides_values() { HIDDEN_VALUE.to_owned() } else { format!("{value:?}") }
 }
 
-/// Returns the text of an error without the values that a database server names in it, if values are hidden. The text may also contain more than the
-/// server's message.
+/// If values are hidden, redacts the quoted values in the database server's message within `text`. Text before
+/// that message is left unchanged.
 pub fn message_without_values(text: &str) -> Cow<'_, str> {
     if hides_values() { without_server_values(text) } else { Cow::Borrowed(text) }
 }
 
-/// Returns the message of a database server without the values that it names, if values are hidden.
+/// If values are hidden, redacts the quoted values in a database server's message.
 pub fn server_message_without_values(message: &str) -> Cow<'_, str> {
     if hides_values() { without_quoted_text(message) } else { Cow::Borrowed(message) }
 }
@@ -45,8 +45,8 @@ fn without_server_values(text: &str) -> Cow<'_, str> {
     Cow::Owned(format!("{earlier_text}{}", without_quoted_text(message)))
 }
 
-/// Replaces the quoted part of a message such as `Duplicate entry 'x' for key 'email'`. A value may contain quotes itself, so everything between the
-/// first and the last one is replaced.
+/// Replaces the quoted part of a message such as `Duplicate entry 'x' for key 'email'`. A value may contain
+/// quotes itself, so everything between the first and the last one is replaced.
 fn without_quoted_text(message: &str) -> Cow<'_, str> {
     let Some((before, quoted)) = message.split_once('\'') else { return Cow::Borrowed(message) };
     // A shortened message may lack the last quote.

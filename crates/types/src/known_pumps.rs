@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 
 use crate::{NodeId, Ts};
 
-/// The key in a pump's store for the time at which the pump last registered as a new node. The value is a
-/// big-endian TSO.
+/// The store key that holds the time at which the pump last registered as a new node. The value is a big-endian
+/// TSO.
 pub const REGISTRATION_TS_KEY: &str = "registration-ts";
 
-/// The other pumps of the cluster, and when each was last in the registry and not offline.
+/// The other pumps of the cluster, and when each was last seen in the registry in a state other than offline.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KnownPumps {
     last_seen: BTreeMap<NodeId, Ts>,

@@ -29,10 +29,11 @@ pub struct TimeParseError {
     hint: String,
 }
 
-/// [`parse_ts`] takes a number with at most this many digits for seconds since 1970. They reach to the year
-/// 5138.
+/// [`parse_ts`] treats a number with at most this many digits as seconds since 1970. That covers times up to
+/// the year 5138.
 const MAX_SECONDS_DIGITS: usize = 11;
-/// [`parse_ts`] takes a number with exactly this many digits for milliseconds since 1970, from 2001 to 2286.
+/// [`parse_ts`] treats a number with exactly this many digits as milliseconds since 1970. That covers the years
+/// 2001 to 2286.
 const MILLIS_DIGITS: usize = 13;
 /// The start of the year 2000 in milliseconds since 1970. No TSO of a real cluster is older.
 const YEAR_2000_MILLIS: u64 = 946_684_800_000;
@@ -82,8 +83,8 @@ pub fn parse_ts(text: &str, zone: &TimeZone) -> Result<Ts, TimeParseError> {
     }
 }
 
-/// Adds the date to a time of day, such as `12:30` or `12:30 Europe/Berlin`: the last such moment up to
-/// `now`. Returns other texts unchanged. `zone` is the time zone if the text names none.
+/// Adds a date to a time of day such as `12:30` or `12:30 Europe/Berlin`, choosing its latest occurrence at or
+/// before `now`. Returns any other text unchanged. `zone` applies if the text names no time zone.
 pub fn with_date(text: &str, zone: &TimeZone, now: Ts) -> String {
     let (time, zone_name) = text.trim().split_once(' ').unwrap_or((text.trim(), ""));
     let zone = if zone_name.is_empty() { Some(zone.clone()) } else { parse_zone(zone_name.trim()).ok() };
@@ -102,12 +103,12 @@ pub fn with_date(text: &str, zone: &TimeZone, now: Ts) -> String {
         let moment = || zone.to_ambiguous_timestamp(local_time);
         match moment().offset() {
             AmbiguousOffset::Unambiguous { .. } => vec![format!("{date} {leading_zero}{}", text.trim())],
-            // When clocks are set back, this time comes twice.
+            // When clocks are set back, this time occurs twice.
             AmbiguousOffset::Fold { .. } => {
                 let instants = [moment().later(), moment().earlier()];
                 instants.into_iter().flatten().map(|instant| instant.to_string()).collect()
             }
-            // When clocks are set forward, this time is missing.
+            // When clocks are set forward, this time does not exist.
             AmbiguousOffset::Gap { .. } => Vec::new(),
         }
     });
@@ -174,7 +175,7 @@ fn parse_datetime(text: &str, zone: &TimeZone) -> Result<Timestamp, String> {
 /// Parses a time zone that a user wrote: `UTC`, `+08:00` or `Asia/Shanghai`.
 ///
 /// # Errors
-/// Says which names are possible.
+/// If the zone is unknown. The message shows the accepted forms.
 pub fn parse_zone(name: &str) -> Result<TimeZone, String> {
     if name == "Z" || name.eq_ignore_ascii_case("utc") {
         return Ok(TimeZone::UTC);

@@ -155,8 +155,8 @@ impl RecordId {
         RecordId { commit_ts, start_ts: StartTs(commit_ts.ts()) }
     }
 
-    /// Returns the position of a reader that has read all records up to this one. If more records can follow
-    /// at the same commit_ts, that position is the timestamp before it.
+    /// Returns the position of a reader that has read up to and including this record. That is `commit_ts - 1`
+    /// if more records with the same commit_ts may follow, and `commit_ts` otherwise.
     pub fn complete_through(self) -> CommitTs {
         let is_last = self >= Self::last_at(self.commit_ts);
         if is_last { self.commit_ts } else { CommitTs(self.commit_ts.ts().prev()) }
@@ -199,7 +199,7 @@ impl Range {
         self.after.max(other.after) < self.through.min(other.through)
     }
 
-    /// Sorts the ranges, and joins those that touch.
+    /// Sorts the ranges, and merges those that overlap or are adjacent.
     pub fn join(ranges: &mut Vec<Range>) {
         ranges.sort_by_key(|range| range.after);
         ranges.dedup_by(|next, last| {

@@ -38,8 +38,8 @@ impl Zone {
         self.rules.is_some()
     }
 
-    /// The offset in seconds east of UTC at a time, which is given in seconds since 1970 UTC. `None` if the
-    /// zone is unknown or the time is out of range.
+    /// The offset in seconds east of UTC at the Unix time `unix_seconds`. `None` if the zone is unknown or the
+    /// time is out of range.
     pub fn offset_at_utc(&self, unix_seconds: i64) -> Option<i64> {
         let time = Timestamp::from_second(unix_seconds).ok()?;
         Some(self.rules.as_ref()?.to_offset(time).seconds().into())
@@ -48,8 +48,8 @@ impl Zone {
     /// Like [`Zone::offset_at_utc`], for a local time: `local_seconds` is the time that a clock in the zone
     /// shows, in seconds since the clock showed 1970-01-01 00:00.
     ///
-    /// In the hour that repeats when clocks are set back, returns the offset of the first pass. In the hour
-    /// that is missing when clocks are set forward, returns the offset before it.
+    /// For an ambiguous or nonexistent local time (when clocks are set back or forward), returns the offset in
+    /// effect before the transition.
     pub fn offset_at_local(&self, local_seconds: i64) -> Option<i64> {
         let since_1970 = SignedDuration::from_secs(local_seconds);
         let local_time = date(1970, 1, 1).at(0, 0, 0, 0).checked_add(since_1970).ok()?;
