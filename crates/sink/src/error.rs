@@ -53,7 +53,7 @@ pub enum Error {
         /// The cause.
         source: sqlx::Error,
     },
-    /// A statement that the sink needs for itself failed: for its own tables, or about the server's properties.
+    /// An internal statement failed: one that accesses the sink's own tables, or reads the server's properties.
     #[error("cannot {action}: {source}")]
     SinkStatement {
         /// Follows "cannot" in the message.
@@ -81,13 +81,13 @@ pub enum Error {
         action: &'static str,
         /// Number of equal rows that the source changed.
         expected: u64,
-        /// Number of them in the destination.
+        /// Number of such rows found in the destination.
         found: u64,
         /// The start of the statement.
         statement: String,
     },
-    /// The connection was lost during the COMMIT of rows of a keyless table. Only the saved row progress would show
-    /// whether they are committed, and this sink saves none.
+    /// The connection was lost during the COMMIT of rows of a keyless table. The outcome is unknown, because this sink
+    /// saves no row progress.
     #[error(
         "{location}: lost the connection during the COMMIT of rows of a table without a key. Without a checkpoint, the outcome is unknown. \
          Restore again into an empty database"
@@ -142,7 +142,7 @@ pub enum Error {
         /// `max_allowed_packet`.
         limit: usize,
     },
-    /// The sink applies nothing more, because it failed before.
+    /// The sink has stopped because of an earlier error.
     #[error("the sink stopped after an earlier error")]
     Stopped,
     /// A row does not have one value for each column of its table.
@@ -236,7 +236,7 @@ impl Error {
         matches!(self, Error::Statement { source, .. } if server_code(source) == Some(1054))
     }
 
-    /// Returns a closure that makes [`Error::SinkStatement`] of the cause.
+    /// Returns a closure that wraps the cause in [`Error::SinkStatement`].
     pub(crate) fn cannot(action: &'static str) -> impl Fn(sqlx::Error) -> Self {
         move |source| Error::SinkStatement { action, source }
     }
@@ -260,7 +260,7 @@ pub(crate) fn check_copies(
     Err(Error::RowNotFound { location, action, expected, found, statement })
 }
 
-/// Returns the start of a statement, for messages. Hides the values of rows if the user wants that.
+/// Returns the start of a statement, for messages. Redacts row values if redaction is enabled.
 pub fn shorten_sql(sql: &str) -> String {
     const MAX_CHARS: usize = 300;
     let sql = &statement_for_message(sql);

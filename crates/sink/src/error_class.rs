@@ -1,4 +1,4 @@
-//! Decides by a database's error code how the sink continues.
+//! Classifies database errors, to decide how the sink continues.
 
 /// How to continue after a failed statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -14,7 +14,7 @@ pub(crate) enum ErrorClass {
     Permanent,
 }
 
-/// Returns the error number of the database. `None`: the error does not come from it.
+/// Returns the database's error code. `None`: not a database error.
 pub(crate) fn server_code(error: &sqlx::Error) -> Option<u32> {
     let sqlx::Error::Database(error) = error else { return None };
     if let Some(error) = error.try_downcast_ref::<sqlx::mysql::MySqlDatabaseError>() {
@@ -46,7 +46,7 @@ pub(crate) fn classify(error: &sqlx::Error) -> ErrorClass {
     }
 }
 
-// SQLite's primary codes. The higher bytes of an error code say more.
+// SQLite's primary result codes. Extended codes add detail in the upper bytes.
 const SQLITE_BUSY: u32 = 5;
 const SQLITE_LOCKED: u32 = 6;
 
@@ -64,12 +64,13 @@ fn classify_mysql_code(code: u32, message: &str) -> ErrorClass {
         8002 | 8022 | 8027 | 8028 | 8252 | 9001..=9008 | 9010 | 9011 => ErrorClass::Retry,
         // A read-only server or transaction. 3032: `offline_mode`.
         1792 | 1836 | 3032 => ErrorClass::Reconnect,
-        // Error 1290 names the option that forbids the statement. A failover ends only the read-only options.
+        // Error 1290 names the option that forbids the statement. Only `read_only` and its variants go away after a
+        // failover.
         1290 if message.contains("read-only") || message.contains("read_only") => ErrorClass::Reconnect,
         // Galera: "WSREP has not yet prepared node for application use".
         1047 if message.contains("WSREP") => ErrorClass::Reconnect,
         // Server shutdown, connection killed or idle for too long, query interrupted, incomplete packets. 8501: TiDB
-        // does not know the outcome. The gap in the range is 1153: a packet that is too large stays too large.
+        // does not know the outcome. 1153 (packet too large) is excluded, because a retry would fail again.
         8501
         | 1053
         | 1077
@@ -91,8 +92,8 @@ fn classify_mysql_code(code: u32, message: &str) -> ErrorClass {
 /// `Field … doesn't have a default value`: the statement has no value for a column that only the destination has.
 pub(crate) const NO_DEFAULT_VALUE: u32 = 1364;
 
-/// Errors about values that a server raises only in strict mode. Otherwise it changes the value: NULL in a multi-row
-/// INSERT, out of range, truncated, incorrect, no default, division by zero, too long, overflow.
+/// Errors that a server raises only in strict mode. In non-strict mode, it coerces the value instead. The cases are:
+/// NULL in a multi-row INSERT, out of range, truncated, incorrect, no default, division by zero, too long, overflow.
 pub(crate) const REFUSED_VALUE: [u32; 12] =
     [1048, 1264, 1265, 1292, NO_DEFAULT_VALUE, 1365, 1366, 1406, 1411, 1441, 1525, 1916];
 

@@ -1,4 +1,4 @@
-//! Applies transactions and schema changes to a database, exactly once in effect.
+//! Applies transactions and schema changes to a database, with exactly-once semantics.
 //!
 //! A [`Sink`] takes the events of the stream in order. It does not read or filter binlogs.
 //!
@@ -15,8 +15,8 @@
 //!                                   DDL ──┴─ statements, each recorded ────────────────┘
 //! ```
 //!
-//! A job waits only for earlier jobs that share a conflict key or a table with it, and keyless tables wait for each
-//! other. Events from different calls of [`Sink::submit`] may be applied at the same time.
+//! A job waits only for earlier jobs that share a conflict key or a table with it. Jobs for keyless tables run
+//! serially. Events from different calls of [`Sink::submit`] may be applied at the same time.
 
 mod checkpoint;
 mod ddl;

@@ -23,14 +23,15 @@ pub struct MySqlDestination {
     pub password: String,
     /// Path of a unix socket, in place of host and port.
     pub socket: Option<String>,
-    /// TLS settings. The CA is used to check the server. Without a CA: TLS without a check, if the server offers it.
+    /// TLS settings. The CA verifies the server's certificate. Without a CA, the sink uses unverified TLS if the server
+    /// offers it.
     pub tls: TlsConfig,
     /// SQL modes to set besides those that the sink always sets.
     pub extra_sql_modes: Vec<String>,
     /// Names and values of session variables to set. If the server refuses one, the connection fails.
     pub session_variables: Vec<(String, String)>,
-    /// Time zone of times in the text of a DDL, if the binlog does not tell it. Only used for TiDB, which gets the
-    /// original text. `None`: the server's time zone.
+    /// Time zone for time literals in DDL text, used if the binlog does not specify one. Only used for TiDB, which gets
+    /// the original text. `None`: the server's time zone.
     pub ddl_time_zone: Option<String>,
     /// Time limit for a statement, except for DDL and searches in keyless tables: these may run as long as the server
     /// says that it is working on them.
@@ -112,12 +113,13 @@ pub struct SinkOptions {
     pub observer: Option<Arc<dyn StatementObserver>>,
     /// Keep a checkpoint for later runs. False: write only the data, for a restore that is never resumed.
     pub keep_checkpoint: bool,
-    /// Rows of tables with a key may arrive late: after later DDLs of other tables, and after later rows of keyless
-    /// tables. They still arrive before the next DDL of their own table ([`Sink::ddl_scope`](crate::Sink::ddl_scope)).
-    /// A SQLite file then needs more saved state, and TiDB's timestamps are not saved with each checkpoint.
+    /// Allows rows of tables with a key to arrive out of order: after later DDLs of other tables, and after later rows
+    /// of keyless tables. They must still arrive before the next DDL of their own table
+    /// ([`Sink::ddl_scope`](crate::Sink::ddl_scope)). With this option, a SQLite sink saves extra state, and a TiDB
+    /// destination's timestamp is rarely saved with the checkpoint.
     ///
-    /// A transaction may also have the net changes of keyless tables in many records. Its position is that of the last
-    /// change.
+    /// A submitted transaction may also carry the net keyless changes of many records. It then has the position of the
+    /// last of these changes.
     pub late_rows: bool,
     /// Which dropped and truncated tables to keep.
     pub recycle_bin: RecycleBin,
@@ -151,7 +153,7 @@ impl Default for SinkOptions {
 /// table, so that the drainer in the other direction recognises the transaction and does not send it back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LoopbackMarks {
-    /// Number in the mark. A drainer skips transactions that have its own number.
+    /// The channel ID written into the mark. A drainer skips transactions marked with its own channel ID.
     pub channel: i64,
 }
 

@@ -19,7 +19,8 @@ impl RecordId {
     }
 }
 
-/// How far the row changes are applied: those of all records before `record`, and a part of those of `record`.
+/// How far row changes have been applied: all records before `record`, plus the first `applied_changes` changes of
+/// `record`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RowProgress {
     pub(crate) record: RecordId,

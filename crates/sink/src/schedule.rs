@@ -3,8 +3,8 @@
 //! A job claims the rows, tables or databases that it changes. It waits for all earlier unfinished jobs with an
 //! overlapping claim, and for no others. So a DDL delays only jobs of its own tables.
 //!
-//! Jobs are added in groups. The groups are numbered, and the number of a group is its ticket. A job does not wait
-//! for the whole group before its own.
+//! Jobs are added in groups. Each group gets a sequence number, its *ticket*. Groups are not barriers: a job can start
+//! before the previous group has finished.
 //!
 //! **Invariant:** of two jobs with overlapping claims, the later one starts after the earlier one has finished.
 //! **Invariant:** a ticket is done once all its jobs and those of all earlier tickets have finished.
@@ -20,7 +20,7 @@ pub(crate) type JobId = u64;
 /// The rows, tables or databases that a job changes. The case of names does not matter, as in TiDB.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Claim {
-    /// Rows of a table, each by its conflict keys: hashes of its unique keys.
+    /// Individual rows of a table, identified by their conflict keys (hashes of their unique key values).
     Rows(TableName, Vec<u64>),
     /// Rows of keyless tables. Jobs of keyless tables run one after the other.
     KeylessTables(Vec<TableName>),
@@ -157,7 +157,7 @@ impl<J> Scheduler<J> {
         self.remove_done_tickets();
     }
 
-    /// Returns the last ticket that is done together with all earlier ones.
+    /// Returns the highest ticket up to which all jobs have finished.
     pub(crate) fn last_done_ticket(&self) -> u64 {
         self.last_done_ticket
     }

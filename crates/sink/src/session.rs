@@ -108,8 +108,9 @@ impl Session {
         if self.is_sqlite() { literal::sqlite_text(text) } else { literal::text(text) }
     }
 
-    /// Runs a statement once. Returns the number of changed rows. It may take as long as the server says that it is working on it, so a connection
-    /// that broke unnoticed is an error after a minute.
+    /// Runs a statement once. Returns the number of changed rows. There is no time limit while the server reports that
+    /// the statement is running. A silently broken connection is detected by a periodic check, by default once a
+    /// minute.
     pub async fn execute(&mut self, sql: &str) -> Result<u64, Error> {
         let changed_rows = match &mut self.backend {
             Backend::MySql(connection) => {
@@ -260,8 +261,8 @@ impl Session {
         self.fetch_number(&pattern::count_any_query(&layout, patterns)).await
     }
 
-    /// Returns for each of `patterns` how many rows of `table` match it. On a server, a row that matches several
-    /// patterns only counts for the first one, because one pass over the table counts all of them.
+    /// Counts the matching rows of `table` for each pattern. On a server, a single scan counts all patterns, so a row
+    /// counts only toward the first pattern that it matches.
     pub async fn count_copies(
         &mut self,
         table: &TableRef,
@@ -279,9 +280,9 @@ impl Session {
         Ok(pattern::copy_counts(patterns.len(), rows))
     }
 
-    /// Returns for each of `rows_to_find` how many other rows of `table` have the same values in these columns. The
-    /// server decides which values are equal, as in a unique index. A row only counts for the first one of
-    /// `rows_to_find` that it equals. Not for SQLite.
+    /// For each row in `rows_to_find`, counts the other rows of `table` with the same values in the columns at
+    /// `offsets`. The server compares the values as a unique index would. A table row counts only toward its first
+    /// match in `rows_to_find`. Not for SQLite.
     pub async fn count_by_columns(
         &mut self,
         table: &TableRef,
@@ -310,8 +311,8 @@ impl Session {
         self.count_equal(table, &keys.iter().collect::<Vec<_>>()).await
     }
 
-    /// Gives up the statement that this connection may still run, and its transaction. The next statement opens a new
-    /// connection. Before that, the server ends the old one. Does nothing for SQLite.
+    /// Abandons any statement still running on this connection, along with its transaction. The next statement opens a
+    /// new connection, and first kills the old one on the server. Does nothing for SQLite.
     pub fn abandon_statement(&mut self) {
         if let Backend::MySql(connection) = &mut self.backend {
             connection.abandon_session();

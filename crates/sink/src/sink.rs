@@ -21,7 +21,7 @@ enum Backend {
     Sqlite(Box<SqliteActor>),
 }
 
-/// Number of a call of [`Sink::submit`], which stands for the events of that call.
+/// A sequence number that identifies the events of one [`Sink::submit`] call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Ticket(pub(crate) u64);
 
@@ -54,8 +54,8 @@ impl Sink {
         })
     }
 
-    /// Returns how far an earlier run has applied the changes of keyless tables after the checkpoint: the record of the
-    /// last change, and its number in the record. A caller that submits net changes must skip these changes itself.
+    /// Returns the last keyless-table change that an earlier run applied beyond the checkpoint, as its record and its
+    /// number within that record. A caller that submits net changes must itself skip the changes up to this one.
     pub fn applied_keyless(&self) -> (RecordId, u64) {
         let progress = match &self.backend {
             Backend::MySql(sink) => sink.earlier_progress(),
@@ -102,7 +102,8 @@ impl Sink {
         }
     }
 
-    /// Whether to submit more events now. The sink always accepts them, but too many only wait in memory.
+    /// Whether the caller should submit more events now. This is advisory: the sink accepts further events, but they
+    /// only queue up in memory.
     pub fn has_room(&self) -> bool {
         match &self.backend {
             Backend::MySql(sink) => sink.has_room(),
@@ -119,14 +120,15 @@ impl Sink {
     }
 
     /// Starts to apply events in the background. Submit them in the order of the stream. After a crash, submit all
-    /// events after the checkpoint again: the sink skips or repeats what is already applied, so that each event has
-    /// its effect once.
+    /// events after the checkpoint again: the sink skips or repeats what is already applied, so that each event takes
+    /// effect exactly once.
     ///
     /// The sink retries after deadlocks and lost connections. After an error, open a new sink and continue from its
     /// checkpoint.
     ///
     /// # Errors
-    /// If the sink cannot plan the statements of an event. [`Sink::wait_for_progress`] returns their errors.
+    /// If the sink cannot plan the statements of an event. Errors from running the statements are returned by
+    /// [`Sink::wait_for_progress`].
     pub async fn submit(&mut self, events: Vec<Event>) -> Result<Ticket, Error> {
         match &mut self.backend {
             Backend::MySql(sink) => sink.submit(events).await,

@@ -1,6 +1,6 @@
-//! Reads the tables of a server as they are at one moment, and never changes them.
+//! Reads a consistent snapshot of a server's tables. Never writes.
 //!
-//! [`SnapshotReader`] has no function that runs a statement of its caller. The server refuses changes in its session, too.
+//! [`SnapshotReader`] offers no way to run arbitrary SQL. In addition, the server rejects writes in its session.
 
 use binlog_catalog::{Row, TableRef, Value, tp};
 use binlog_types::CommitTs;
@@ -21,11 +21,13 @@ use crate::{Error, MySqlDestination};
 
 /// Errors of TiDB: the snapshot is older than the safe point of GC, or GC passed it while the statement ran.
 const TOO_OLD: [u32; 2] = [8055, 9006];
-/// Let the server wait this long for this program, which may be busy with other work. This is the maximum.
+/// The session's `wait_timeout` and `net_write_timeout`. Set to the server's maximum, because this program may be busy
+/// with other work between reads.
 const MAX_TIMEOUT_SECONDS: u32 = 31_536_000;
 
 /// A connection that reads one snapshot of a server. Choose the snapshot with [`SnapshotReader::read_at`] or
-/// [`SnapshotReader::read_now`]. If the connection is lost, all functions fail, because a new one would read other rows.
+/// [`SnapshotReader::read_now`]. If the connection is lost, all functions fail, because a new connection would not see
+/// the same snapshot.
 #[derive(Debug)]
 pub struct SnapshotReader {
     connection: MySqlConnection,
@@ -75,7 +77,8 @@ impl SnapshotReader {
         self.position
     }
 
-    /// Reads everything as it was after `position`. False: the server no longer has these rows, or is not TiDB.
+    /// Pins all later reads to the snapshot at `position`. Returns false if GC has passed `position`, or if the server
+    /// is not TiDB.
     ///
     /// # Errors
     /// If the server refuses the position, for example because it is in the future.
@@ -98,7 +101,7 @@ impl SnapshotReader {
         }
     }
 
-    /// Reads everything as it is now, whatever changes later.
+    /// Pins all later reads to a snapshot of the current state.
     ///
     /// # Errors
     /// If a statement fails.
@@ -107,7 +110,8 @@ impl SnapshotReader {
         if !self.is_tidb() {
             return Ok(());
         }
-        // TiDB ends a transaction after an hour, but not a session with `tidb_snapshot`.
+        // Switch to `tidb_snapshot`, because TiDB limits a transaction to an hour, but has no such limit for a snapshot
+        // session.
         const PRESENT_TS: &str = "SELECT CAST(@@tidb_current_ts AS UNSIGNED)";
         let present = first_text(self.fetch(PRESENT_TS).await?).and_then(|text| text.parse().ok());
         self.run("ROLLBACK").await?;
@@ -231,7 +235,7 @@ impl SnapshotReader {
         self.count_equal(table, &keys.iter().collect::<Vec<_>>()).await
     }
 
-    /// Returns for each of `rows` how many copies of it `table` has. Reads the table once.
+    /// Counts the copies of each of `rows` in `table`, in a single scan.
     ///
     /// # Errors
     /// If the table cannot be read.
@@ -241,12 +245,12 @@ impl SnapshotReader {
         Ok(pattern::copy_counts(rows.len(), self.fetch(&sql).await?))
     }
 
-    /// Returns the addresses of the cluster's PD servers. Empty: the server is not TiDB, or does not tell them.
+    /// Returns the addresses of the cluster's PD servers. Empty: the server is not TiDB, or does not report them.
     pub async fn pd_addresses(&mut self) -> Vec<String> {
         self.cluster_texts("SELECT INSTANCE FROM information_schema.CLUSTER_INFO WHERE TYPE = 'pd'").await
     }
 
-    /// Returns the id of the cluster. `None`: the server is not TiDB, or does not tell it.
+    /// Returns the id of the cluster. `None`: the server is not TiDB, or does not report it.
     pub async fn cluster_id(&mut self) -> Option<u64> {
         // Only newer versions of TiDB have this row.
         let sql = "SELECT VARIABLE_VALUE FROM mysql.tidb WHERE VARIABLE_NAME = 'cluster_id'";
@@ -272,7 +276,7 @@ impl SnapshotReader {
         let columns: Vec<usize> = writable.map(|(offset, _)| offset).collect();
         let names = columns.iter().filter_map(|offset| table.table.columns.get(*offset)).map(|column| {
             let name = backtick(&column.name);
-            // As text, servers round a FLOAT, but not a DOUBLE.
+            // Widen FLOAT to DOUBLE, because servers round a FLOAT when they send it as text.
             if column.ty.tp == tp::FLOAT { format!("({name} + 0E0)") } else { name }
         });
         let names: Vec<String> = names.collect();

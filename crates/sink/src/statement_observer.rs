@@ -1,4 +1,4 @@
-//! The interface by which a program measures the statements of a sink, and counts skipped changes.
+//! Callbacks for timing a sink's statements and counting skipped changes.
 
 use std::fmt::Debug;
 use std::time::Duration;

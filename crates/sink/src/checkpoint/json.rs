@@ -6,8 +6,8 @@ use serde_json::{Map, Value};
 
 use crate::Checkpoint;
 
-/// The `ts-map` of a checkpoint. For a TiDB destination, it has a timestamp of the source and one of the destination
-/// at which both clusters have the same data. Sorted by key, as the original writes it.
+/// The `ts-map` of a checkpoint. For a TiDB destination, it pairs a source timestamp with the destination timestamp at
+/// which both clusters hold the same data. Sorted by key, as the original writes it.
 pub(crate) type TsMap = Map<String, Value>;
 
 #[derive(Deserialize)]
@@ -22,7 +22,7 @@ struct CheckpointRow {
     schema_version: i64,
 }
 
-/// Reads the text. The checkpoint is `None` if its commitTS is 0: nothing was applied yet.
+/// Parses the JSON. The checkpoint is `None` if its commitTS is 0: nothing was applied yet.
 pub(crate) fn parse_checkpoint(text: &str) -> Result<(Option<Checkpoint>, TsMap), String> {
     let row: CheckpointRow = serde_json::from_str(text).map_err(|e| e.to_string())?;
     let commit_ts = u64::try_from(row.commit_ts).map_err(|_| "commitTS is negative".to_owned())?;
@@ -34,7 +34,7 @@ pub(crate) fn parse_checkpoint(text: &str) -> Result<(Option<Checkpoint>, TsMap)
     Ok(((commit_ts != 0).then_some(checkpoint), row.ts_map.unwrap_or_default()))
 }
 
-/// Writes the text. The order of the fields is the original's, because users have scripts that compare the text.
+/// Serializes a checkpoint. Keeps the original's field order, because users' scripts compare the text.
 pub(crate) fn checkpoint_json(checkpoint: &Checkpoint, ts_map: &TsMap) -> String {
     format!(
         r#"{{"consistent":{},"commitTS":{},"ts-map":{},"schema-version":{}}}"#,

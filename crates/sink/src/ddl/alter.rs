@@ -1,7 +1,7 @@
-//! Writes the difference of two versions of a table as ALTER TABLE statements, in the MySQL dialect.
+//! Generates the ALTER TABLE statements (MySQL dialect) that turn one version of a table into another.
 //!
-//! Each statement makes one change, so that it takes effect as a whole or not at all. After a crash, the sink may
-//! repeat a statement. The server then returns an error which says that the change is already made.
+//! Each statement makes a single change, so it is atomic. After a crash, the sink may repeat a statement. The server's
+//! error then shows that the change was already made.
 
 use binlog_catalog::{Ddl, Index, TableRef};
 

@@ -12,7 +12,7 @@ use super::supported_parts::visible_columns;
 use crate::sql::names::backtick;
 use crate::warn_once::WarnOnce;
 
-/// The change of a table with an AUTO_INCREMENT column.
+/// A table with an AUTO_INCREMENT column, before and after an ALTER TABLE.
 pub(super) struct AutoIncrementChange<'a> {
     pub(super) dialect: &'a Dialect,
     pub(super) before: &'a Table,
@@ -22,7 +22,8 @@ pub(super) struct AutoIncrementChange<'a> {
 }
 
 impl AutoIncrementChange<'_> {
-    /// Whether the column can keep AUTO_INCREMENT during the change, because an index that starts with it stays.
+    /// Whether the column can keep AUTO_INCREMENT throughout the change. This requires that an index starting with the
+    /// column survives.
     fn is_kept(&self, id: i64) -> bool {
         let has_it = |table: &Table| {
             visible_columns(table).any(|c| c.id == id && has_auto_increment(self.dialect, table, c))
@@ -65,7 +66,7 @@ impl AutoIncrementChange<'_> {
     /// Returns the clause that adds AUTO_INCREMENT again.
     pub(super) fn add_clause(&self, warnings: &mut WarnOnce) -> Option<String> {
         let column = self.columns_to_change(self.after).next()?;
-        // Write the clause in any case: this warns if the column cannot have AUTO_INCREMENT.
+        // Build the clause even if it goes unused, to get the warning when the column cannot have AUTO_INCREMENT.
         let clause = self.change_clause(self.after, column, warnings);
         has_auto_increment(self.dialect, self.after, column).then_some(clause)
     }

@@ -1,7 +1,7 @@
-//! Finds out from the text of a DDL which columns it renamed.
+//! Extracts column renames from the text of a DDL.
 //!
 //! Usually, a column keeps its ID when it is renamed. TiDB gives it a new ID if the DDL also changes its type and so
-//! rewrites the rows. Then only the text shows which column it was.
+//! rewrites the rows. In that case, only the DDL text links the new column to the old one.
 
 use binlog_catalog::sql::{Token, tokens};
 

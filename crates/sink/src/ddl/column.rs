@@ -73,8 +73,8 @@ fn current_timestamp(column: &Column) -> String {
     }
 }
 
-/// Returns the time of a DDL as a value of the column. Existing rows get it if the DDL adds a column whose default is
-/// the current time. `None`: the column has no time type.
+/// Returns the DDL's commit time as a value of the column's type. Existing rows get this value when the DDL adds a
+/// column that defaults to the current time. `None`: the type is not DATE, DATETIME or TIMESTAMP.
 pub(super) fn ddl_time(ddl: &Ddl, column: &Column) -> Option<Value> {
     let millis = ddl.commit_ts.raw() >> 18;
     let utc_seconds = i64::try_from(millis / 1000).ok()?;
@@ -148,7 +148,7 @@ fn default_text(
         warn_no_expression_default(dialect, column, label, warnings);
         return String::new();
     }
-    // As the default of a TEXT column, MySQL accepts only an expression.
+    // MySQL accepts a default for a TEXT column only in the form of an expression.
     let (open, close) = if fit.becomes_text { ("(", ")") } else { ("", "") };
     let mut out = format!(" DEFAULT {open}");
     if column.ty.tp == tp::BIT {
@@ -171,7 +171,7 @@ fn warn_no_expression_default(dialect: &Dialect, column: &Column, label: &str, w
     ));
 }
 
-/// Reads the number of a BIT default from its big-endian bytes.
+/// Decodes the big-endian bytes of a BIT default.
 pub(super) fn bit_value(bytes: &[u8]) -> u64 {
     bytes.iter().rev().take(8).rev().fold(0, |n, byte| n << 8 | u64::from(*byte))
 }

@@ -34,7 +34,7 @@ impl ColumnChanges<'_, '_> {
         for column in &self.diff.dropped {
             self.clauses.push(format!("DROP COLUMN {}", backtick(&column.name)).into());
         }
-        // The columns that the destination has after the clauses so far, with their present names.
+        // The destination's columns after the clauses written so far, under their current names.
         let mut present: Vec<Column> = visible_columns(self.before)
             .filter_map(|old| self.diff.kept.iter().find(|(o, _)| o.id == old.id))
             .map(|(old, new)| Column { name: old.name.clone(), ..(*new).clone() })
@@ -78,7 +78,7 @@ impl ColumnChanges<'_, '_> {
         }
     }
 
-    /// Changes the column with the name `present_name` to `column`, and moves it to `position`, which may be empty.
+    /// Redefines the column `present_name` as `column`, and moves it to `position` unless that is empty.
     fn change_column(&mut self, present_name: &str, old: Option<&Column>, column: &Column, position: &str) {
         let definition = self.definition(column, DefaultFor::NewRows);
         let sql = format!("CHANGE COLUMN {} {definition}{position}", backtick(present_name));
@@ -126,7 +126,7 @@ impl ColumnChanges<'_, '_> {
             ConversionStep::Rows { value, condition } => {
                 let table = mysql_table(self.schema, &self.before.name);
                 let mut sql = format!("UPDATE {table} SET {name} = {}", value.replace("{}", &name));
-                // Without an assignment, the server would set these columns to the current time.
+                // Assign ON UPDATE columns to themselves, or the server would set them to the current time.
                 for (_, column) in &self.diff.kept {
                     if column.ty.flag & flag::ON_UPDATE_NOW != 0 && self.before.column(&column.name).is_some()
                     {
@@ -141,8 +141,8 @@ impl ColumnChanges<'_, '_> {
         }
     }
 
-    /// Adds a column. The source may have given existing rows another value than the default for new rows. Then the
-    /// column gets that value as its default first, and its own default in a second clause.
+    /// Adds a column. In the source, existing rows may have been filled with a value other than the column's default.
+    /// In that case, adds the column with that value as its default, and sets the real default in a second clause.
     fn add_column(&mut self, column: &Column, position: &str) {
         let is_current_time =
             |text: &Option<Vec<u8>>| text.as_deref().is_some_and(|t| column.time_default(t).is_some());
@@ -168,7 +168,8 @@ impl ColumnChanges<'_, '_> {
         let fit = Adjustments::new(self.dialect, self.before, old);
         let before =
             column_definition(self.dialect, &renamed, self.label, fit, DefaultFor::NewRows, self.warnings);
-        // Both definitions may say utf8mb4, although the column still has the source's old character set.
+        // Compare the source's character sets, too: both definitions may say utf8mb4 while the destination's column
+        // still has the old character set.
         old.ty.charset != new.ty.charset || before != self.definition(new, DefaultFor::NewRows)
     }
 

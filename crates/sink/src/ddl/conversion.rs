@@ -1,8 +1,8 @@
 //! Converts the values of a column to a new type as TiDB does.
 //!
 //! Other servers convert some values differently. For example, TiDB converts `'1.5'` to the integer 2, but MariaDB
-//! converts it to 1. So the column first gets one or more other types, between which all servers convert in the same
-//! way. If there are no such types, an UPDATE converts the values.
+//! converts it to 1. So the sink takes the column through intermediate types whose conversions agree on all servers.
+//! Where no such types exist, an UPDATE converts the values.
 
 use binlog_catalog::{ColumnType, tp};
 
@@ -12,7 +12,7 @@ use super::dialect::DbKind;
 pub(super) enum ConversionStep {
     /// Change the column to this type.
     Type(String),
-    /// Update the rows that meet the condition. `{}` stands for the column. A second UPDATE would change nothing.
+    /// Update the rows that meet the condition. `{}` stands for the column. The UPDATE is idempotent.
     Rows { value: String, condition: &'static str },
 }
 
@@ -42,7 +42,7 @@ const IS_NOT_NUMBER: &str = "{} IN ('true', 'false') OR {} LIKE '\"%'";
 const TEXT_AS_JSON: &str = "JSON_QUOTE({})";
 const IS_NOT_JSON_STRING: &str = "{} NOT LIKE '\"%'";
 
-/// Returns the steps by which this kind of server converts values of the type `old` to `new` as TiDB does.
+/// Returns the steps that make `server` convert values from `old` to `new` the way TiDB does.
 pub(super) fn conversion(server: DbKind, old: &ColumnType, new: &ColumnType) -> Conversion {
     let ty = |text: &str| ConversionStep::Type(text.to_owned());
     let rows = |value: &str, condition| ConversionStep::Rows { value: value.to_owned(), condition };
@@ -50,7 +50,7 @@ pub(super) fn conversion(server: DbKind, old: &ColumnType, new: &ColumnType) -> 
     let is_time = matches!(old.tp, tp::DATE | tp::NEW_DATE | tp::DATETIME | tp::TIMESTAMP | tp::DURATION);
     let has_date = is_time && old.tp != tp::DURATION;
     let before = match new.tp {
-        // TiDB rounds strings, and MariaDB cuts off their fraction. All servers round decimals.
+        // TiDB rounds strings, while MariaDB truncates them. All servers round decimals.
         _ if is_integer && old.is_string() => vec![ty("DECIMAL(65,0)")],
         _ if is_integer && old.tp == tp::JSON => {
             vec![ty("LONGTEXT"), rows(JSON_AS_INTEGER, IS_NOT_INTEGER), ty("DECIMAL(65,0)")]
@@ -59,7 +59,7 @@ pub(super) fn conversion(server: DbKind, old: &ColumnType, new: &ColumnType) -> 
             vec![ty("LONGTEXT"), rows(JSON_AS_NUMBER, IS_NOT_NUMBER)]
         }
         _ if is_integer && is_time && old.fsp() > 0 => vec![ty(time_type_name(old.tp))],
-        // MySQL rounds the fraction of a second, which may lead to the next day. TiDB keeps the day.
+        // MySQL rounds fractional seconds, which can carry over into the next day. TiDB keeps the day.
         tp::DATE | tp::NEW_DATE if server == DbKind::MySql && has_date && old.fsp() > 0 => {
             vec![ty("VARCHAR(10)")]
         }
@@ -76,7 +76,7 @@ pub(super) fn conversion(server: DbKind, old: &ColumnType, new: &ColumnType) -> 
         }
         tp::JSON if old.tp == tp::YEAR => vec![ty("INT")],
         tp::JSON if matches!(old.tp, tp::FLOAT | tp::NEW_DECIMAL) => vec![ty("DOUBLE")],
-        // Other servers write only six digits of a FLOAT.
+        // Servers other than TiDB print only six significant digits of a FLOAT.
         _ if new.is_text() && old.tp == tp::FLOAT => {
             vec![ty("DOUBLE"), rows(&shortest_double(), IS_ROUNDABLE)]
         }
@@ -96,10 +96,10 @@ fn time_type_name(tp: u8) -> &'static str {
     }
 }
 
-/// Excludes values near the limits of FLOAT, which rounding could exceed.
+/// Excludes values near the limits of FLOAT, because rounding could push them out of range.
 const IS_ROUNDABLE: &str = "ABS({}) BETWEEN 1e-37 AND 3.4e38";
 
-/// Rounds a double that was a FLOAT to the fewest digits from which the same FLOAT results.
+/// Returns SQL that rounds a widened FLOAT to the fewest digits (6 to 9) that convert back to the same FLOAT.
 fn shortest_double() -> String {
     let rounded = |digits: u32| format!("ROUND({{}}, {} - FLOOR(LOG10(ABS({{}}))))", digits - 1);
     let cases = (6..9).map(|digits| {

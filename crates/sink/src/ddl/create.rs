@@ -16,7 +16,8 @@ pub(super) fn describe_table(table: &TableRef) -> String {
     format!("table `{}`.`{}`", table.schema, table.table.name)
 }
 
-/// Writes the CREATE TABLE statement. Leaves out partitions, and foreign keys, which the source has checked already.
+/// Writes the CREATE TABLE statement. Omits partitions. Also omits foreign keys, because the source has already checked
+/// them.
 pub(super) fn create_table(dialect: &Dialect, table: &TableRef, warnings: &mut WarnOnce) -> String {
     let label = describe_table(table);
     if table.table.partitioned {
@@ -61,7 +62,7 @@ pub(super) fn index_definition(dialect: &Dialect, table: &Table, index: &Index) 
     format!("{kind} {} ({parts}){comment}", backtick(&index.name))
 }
 
-/// Writes ` DEFAULT CHARACTER SET … COLLATE … COMMENT=…`. Leaves out what the table does not have.
+/// Writes ` DEFAULT CHARACTER SET … COLLATE … COMMENT=…`. Omits options that the table does not set.
 pub(super) fn table_options(
     dialect: &Dialect,
     table: &Table,
@@ -75,7 +76,7 @@ pub(super) fn table_options(
     out
 }
 
-/// Writes ` DEFAULT CHARACTER SET … COLLATE …`. Leaves out what is empty.
+/// Writes ` DEFAULT CHARACTER SET … COLLATE …`. Omits a clause if its value is empty.
 pub(super) fn charset_options(
     dialect: &Dialect,
     charset: &str,

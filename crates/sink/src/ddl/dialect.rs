@@ -25,7 +25,7 @@ impl DbKind {
         }
     }
 
-    /// Whether JSON columns have a type of their own, and not the type TEXT.
+    /// Whether JSON is a native type, rather than being stored as TEXT.
     pub(crate) fn has_json_type(self) -> bool {
         matches!(self, DbKind::MySql | DbKind::TiDb)
     }
@@ -35,9 +35,10 @@ impl DbKind {
 #[derive(Clone, Debug)]
 pub(crate) struct Dialect {
     pub(crate) kind: DbKind,
-    /// The server's collations, in lower case. Empty: unknown. Then only use those that all servers have.
+    /// The server's collations, in lower case. If empty, they are unknown, and the sink avoids collations that only
+    /// newer servers have.
     collations: HashSet<String>,
-    /// The time zone of times in the text of a DDL, if the binlog does not tell it. `None`: UTC.
+    /// The time zone for time literals in DDL text, used if the binlog does not specify one. `None`: UTC.
     pub(crate) source_zone: Option<Zone>,
     /// See [`super::hidden_key`].
     pub(crate) needs_hidden_keys: bool,
@@ -72,7 +73,7 @@ impl Dialect {
         self.kind != DbKind::MariaDb
     }
 
-    /// Whether a default may be an expression. MySQL 8.0 supports this, the first version with `0900` collations.
+    /// Whether a default may be an expression. MySQL supports this since 8.0, which we detect by its `0900` collations.
     pub(crate) fn has_expression_defaults(&self) -> bool {
         self.kind != DbKind::MySql
             || self.collations.is_empty()
@@ -133,7 +134,7 @@ impl Dialect {
             ));
             return self.collation_in_charset("utf8mb4", "utf8mb4_bin", label, warnings);
         }
-        // For example, utf8mb4_general_ci compares texts as utf8_general_ci does.
+        // Keep the collation's suffix: for example, utf8_general_ci becomes the equivalent utf8mb4_general_ci.
         let rules = collate.split_once('_').map_or("bin", |(_, rules)| rules);
         self.collation_in_charset("utf8mb4", &format!("utf8mb4_{rules}"), label, warnings)
     }
@@ -193,7 +194,7 @@ impl Dialect {
     }
 }
 
-/// Whether it is latin1 or ascii. TiDB compares such texts by their bytes, whatever the collation says.
+/// Whether `charset` is latin1 or ascii. TiDB compares such strings bytewise, regardless of the collation.
 fn has_one_byte_characters(charset: &str) -> bool {
     ["latin1", "ascii"].iter().any(|name| name.eq_ignore_ascii_case(charset))
 }

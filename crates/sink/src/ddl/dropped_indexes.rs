@@ -1,13 +1,15 @@
 //! Removes the clauses of a DDL that drop an index which the destination no longer has.
 //!
-//! The sink drops some unique indexes before the DDL arrives (an *early index drop*). Then the full DDL would fail.
+//! The sink drops some unique indexes before the DDL arrives (an *early index drop*). The unmodified DDL would then
+//! fail on the missing index.
 
 use std::borrow::Cow;
 
 use binlog_catalog::Table;
 use binlog_catalog::sql::{Token, TokenKind, tokens};
 
-/// Returns the text of the DDL without these clauses. `before`: the table before the DDL. `None`: no clause is left.
+/// Returns `text` without the clauses that drop an index missing from `before`, the table before the DDL. `None`: no
+/// clause is left.
 pub(super) fn without_missing_index_drops<'a>(text: &'a str, before: &Table) -> Option<Cow<'a, str>> {
     let tokens: Vec<Token<'_>> = tokens(text).collect();
     if tokens.first().is_some_and(|token| token.is_word("drop")) {
@@ -21,7 +23,7 @@ pub(super) fn without_missing_index_drops<'a>(text: &'a str, before: &Table) -> 
     }
     // The last remaining clause must not end with a comma.
     let comma = remaining.last()?.last().filter(|token| token.is_symbol(','));
-    // Overwrite only tokens. The text between them may open or close a comment that TiDB executes.
+    // Blank out only the tokens. The text between them may open or close one of TiDB's executable comments.
     let mut out = text.to_owned();
     for token in dropped.into_iter().flatten().chain(comma) {
         out.replace_range(token.start..token.end(), &" ".repeat(token.text.len()));
@@ -29,7 +31,7 @@ pub(super) fn without_missing_index_drops<'a>(text: &'a str, before: &Table) -> 
     Some(Cow::Owned(out))
 }
 
-/// Splits an ALTER TABLE into its clauses, each with the comma behind it. `None`: it is another statement.
+/// Splits an ALTER TABLE into its clauses, each with its trailing comma. `None`: not an ALTER TABLE.
 fn alter_table_clauses<'t>(tokens: &'t [Token<'t>]) -> Option<Vec<&'t [Token<'t>]>> {
     let mut name = 0;
     for (keyword, is_required) in [("alter", true), ("ignore", false), ("table", true)] {

@@ -1,7 +1,7 @@
 //! Adds collations to the expressions of generated columns, so that other servers compare texts as TiDB does.
 //!
-//! An expression may compare texts without using a text column, whose collation would count. Then TiDB compares them
-//! by their bytes, and other servers by the default collation of the character set.
+//! A string comparison normally takes its collation from a text column. If the expression uses no such column, TiDB
+//! compares bytewise, while other servers use the default collation of the character set.
 
 use binlog_catalog::sql::{Token, TokenKind, tokens};
 use binlog_catalog::{Column, Table, tp};

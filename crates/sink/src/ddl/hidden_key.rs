@@ -1,7 +1,8 @@
 //! Adds a hidden primary key to tables that have no key in the source.
 //!
-//! MySQL has settings to refuse tables without a primary key, or to add an invisible one. With either setting, the
-//! sink creates the invisible column that MySQL would add. MySQL itself gives it values.
+//! MySQL can be configured to reject tables without a primary key, or to add an invisible primary key to them. With
+//! either setting, the sink creates the invisible column that MySQL would add. MySQL fills the column by
+//! AUTO_INCREMENT.
 
 use binlog_catalog::{Index, Table};
 
@@ -26,7 +27,7 @@ pub(super) fn create_clauses() -> [String; 2] {
     [format!("{name} BIGINT UNSIGNED NOT NULL AUTO_INCREMENT INVISIBLE"), format!("PRIMARY KEY ({name})")]
 }
 
-/// Whether the table needs a hidden key. MySQL also accepts a unique index over NOT NULL columns.
+/// Whether the table needs a hidden key. MySQL accepts a unique index on NOT NULL columns in place of a primary key.
 pub(super) fn is_needed(dialect: &Dialect, table: &Table) -> bool {
     let is_unique_not_null = |index: &Index| {
         index.public
@@ -55,8 +56,8 @@ pub(crate) struct AddedPrimaryKey {
 }
 
 impl AddedPrimaryKey {
-    /// Prepares the statement for a table with a hidden key. `alter_table`: its start, with the table's name.
-    /// `definition`: that of the new primary key.
+    /// Prepares the statement for a table with a hidden key. `alter_table` is the statement's prefix, up to and
+    /// including the table name. `definition` defines the new primary key.
     pub(super) fn new(alter_table: &str, index: &Index, definition: &str) -> Self {
         AddedPrimaryKey {
             columns: index.columns.iter().map(|part| part.name.clone()).collect(),

@@ -71,8 +71,8 @@ impl<'a> IndexDiff<'a> {
 /// Whether the server may refuse to change a column, because this index would become too long. Then the index must be
 /// dropped before the change, and added again after it.
 ///
-/// This happens if the table comes from a backup. Its columns still have the source's character sets, and become
-/// utf8mb4 with their next change. But its indexes do not have the shorter prefixes that utf8mb4 needs.
+/// This happens to tables that were loaded from a backup. Their columns keep the source's character sets until the next
+/// change converts them to utf8mb4. Their indexes lack the shorter prefixes that utf8mb4 requires.
 fn may_become_too_long(dialect: &Dialect, diff: &TableDiff<'_>, after: &Table, index: &Index) -> bool {
     let source_prefixes = index.columns.iter().map(|part| part.prefix);
     let is_shortened = !source_prefixes.eq(prefix_lengths(dialect, after, index));

@@ -1,7 +1,7 @@
 //! Decides how a column or index must differ from the source, so that MySQL and MariaDB accept it.
 //!
-//! Their limits for the length of rows and keys are lower than TiDB's. Some columns also need more space there,
-//! because their character set becomes utf8mb4.
+//! These servers have lower limits on row and key length than TiDB. Some columns also need more space there, because
+//! their character set becomes utf8mb4.
 
 use binlog_catalog::{Column, Index, IndexColumn, Table, flag, tp};
 
@@ -14,7 +14,7 @@ use super::supported_parts::{is_over_columns, visible_columns};
 const MAX_KEY_BYTES: u64 = 3072;
 /// Maximum length of a row in bytes, without the contents of TEXTs and BLOBs.
 const MAX_ROW_BYTES: u64 = 65_535;
-/// If a row would be too long, only columns of at least this length become TEXT or BLOB.
+/// If a row would be too long, only columns longer than this many bytes become TEXT or BLOB.
 const MIN_CHANGED_BYTES: u64 = 768;
 
 /// How a column differs from the source.
@@ -26,7 +26,7 @@ pub(super) struct Adjustments {
     pub(super) keeps_charset: bool,
     /// The column becomes a TEXT or BLOB, because the row would be too long.
     pub(super) becomes_text: bool,
-    /// The texts in the expression of this generated column need a collation.
+    /// The string literals in this generated column's expression need a COLLATE clause.
     pub(super) needs_explicit_collation: bool,
 }
 
@@ -101,8 +101,8 @@ fn max_character_bytes(dialect: &Dialect, table: &Table, column: &Column) -> u64
     }
 }
 
-/// Returns how many characters or bytes of each column an index contains. `None`: all. If a non-unique index would be
-/// too long, it gets shorter prefixes than in the source. That only makes queries slower.
+/// Returns the prefix length of each index column, in characters or bytes. `None`: the whole column. If a non-unique
+/// index would be too long, it gets shorter prefixes than in the source. That only makes queries slower.
 pub(super) fn prefix_lengths(dialect: &Dialect, table: &Table, index: &Index) -> Vec<Option<u32>> {
     let source_prefixes = index.columns.iter().map(|part| part.prefix);
     let parts: Vec<KeyPart> = index

@@ -1,4 +1,4 @@
-//! Plans the statements that repeat a DDL in the destination.
+//! Plans the statements that replay a DDL in the destination.
 
 mod alter;
 mod auto_increment;

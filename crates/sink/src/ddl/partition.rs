@@ -1,4 +1,5 @@
-//! Deletes or exchanges the rows of a partition in a destination without partitions. A condition finds these rows.
+//! Deletes or exchanges the rows of a partition in a destination without partitions. Selects the rows with a WHERE
+//! condition that is derived from the partition's definition.
 //!
 //! Supports these kinds of partitions:
 //!
@@ -98,7 +99,7 @@ impl PartitionInfo {
         self.definitions.as_deref().unwrap_or_default()
     }
 
-    /// Returns the column or expression by which rows belong to partitions.
+    /// Returns the partitioning column or expression.
     fn partition_expression(&self, sqlite: bool) -> Option<String> {
         let quote = if sqlite { double_quote } else { backtick };
         match self.columns.as_deref().unwrap_or_default() {
@@ -168,7 +169,7 @@ impl PartitionInfo {
         }
     }
 
-    /// The index of a HASH partition is the absolute remainder of the signed value. For NULL, it is 0.
+    /// A row belongs to HASH partition `abs(value % count)`, where `value` is signed. NULL goes to partition 0.
     fn hash_condition(&self, table: &Table, index: usize, sqlite: bool) -> Option<String> {
         let expression = self.partition_expression(sqlite)?;
         let count = Some(self.num).filter(|count| *count > 0)?;
@@ -209,8 +210,8 @@ impl PartitionInfo {
     }
 }
 
-/// Writes statements that delete the rows of dropped and truncated partitions. After a TRUNCATE, a partition has a
-/// new ID. So these are the partitions of `before` whose ID is not in `after`. `None`: no condition finds the rows.
+/// Writes statements that delete the rows of dropped and truncated partitions. These are the partitions of `before`
+/// whose IDs are missing from `after`, because TRUNCATE assigns a new ID. `None`: the rows cannot be selected in SQL.
 pub(super) fn delete_dropped_rows(before: &TableRef, after: &TableRef, sqlite: bool) -> Option<Vec<String>> {
     let (old, new) = (PartitionInfo::of(&before.table)?, PartitionInfo::of(&after.table)?);
     let dropped =
@@ -226,8 +227,8 @@ pub(super) fn delete_dropped_rows(before: &TableRef, after: &TableRef, sqlite: b
         .collect()
 }
 
-/// Writes statements that exchange the rows of a partition with those of the table `plain`. If the outcome of a
-/// statement is unknown, it can run again before the next one. `None`: no condition finds the rows.
+/// Writes statements that exchange the rows of a partition with those of the table `plain`. A statement whose outcome
+/// is unknown can be repeated, as long as the next one has not run. `None`: the rows cannot be selected in SQL.
 pub(super) fn exchange_rows(
     partitioned: &TableRef,
     plain: &TableRef,

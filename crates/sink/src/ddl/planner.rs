@@ -26,7 +26,7 @@ pub(crate) fn plan(
     warnings: &mut WarnOnce,
 ) -> Result<Vec<DdlStatement>, Error> {
     let mut planner = Planner { dialect, ddl, bin, may_have_run, warnings, statements: Vec::new() };
-    // An early index drop is no DDL of the source, so it has no original text.
+    // An early index drop does not come from the source, so it has no original text.
     if dialect.kind == DbKind::TiDb && !ddl.early_index_drop && needs_original_text(&ddl.changes) {
         planner.plan_original_text();
         return Ok(planner.statements);
@@ -44,7 +44,7 @@ pub(crate) fn plan(
     Ok(planner.statements)
 }
 
-/// Whether TiDB must get the original text, because the definitions do not have all that the DDL changes.
+/// Whether TiDB must get the original text, because the definitions do not capture everything that the DDL changes.
 fn needs_original_text(changes: &[SchemaChange]) -> bool {
     let recovers = changes.iter().any(|change| matches!(change, SchemaChange::RecoverTable(_)));
     recovers || !changes.is_empty() && changes.iter().all(is_incomplete)
@@ -224,7 +224,7 @@ impl Planner<'_> {
         }
     }
 
-    /// Plans the original text for a view or sequence, because the sink does not know its definition.
+    /// Uses the original DDL text for a view or sequence, because the sink does not know its definition.
     fn use_original_text(&mut self, table: &TableRef) {
         let is_supported = match self.dialect.kind {
             DbKind::TiDb | DbKind::MariaDb => true,

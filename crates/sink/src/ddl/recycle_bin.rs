@@ -1,4 +1,5 @@
-//! Keeps dropped and truncated tables, because TiDB may recover them later. Recovered rows are in no binlog.
+//! Keeps dropped and truncated tables, because TiDB may recover them later. The binlogs do not contain the recovered
+//! rows.
 //!
 //! The sink does not drop such a table, but renames it to `tID_COMMIT_TS` in the schema [`BIN_SCHEMA`].
 
@@ -17,13 +18,13 @@ pub(crate) const BIN_SCHEMA: &str = "tidb_binlog_recycle_bin";
 /// Which dropped and truncated tables to keep, so that a later RECOVER or FLASHBACK can restore them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum RecycleBin {
-    /// None. If TiDB recovers a table, the sink stops with an error.
+    /// Keep no tables. If TiDB recovers a table, the sink stops with an error.
     #[default]
     Off,
-    /// All tables, for this duration. It is measured by the commit_ts of the events, not by the clock.
+    /// Keep all tables for this duration, measured by the commit_ts of the events rather than by the clock.
     For(Duration),
-    /// Only these tables, because a later event will recover them. Only a program that restores a fixed range knows
-    /// this in advance.
+    /// Keep only these tables, because a later event will recover them. Only a program that restores a fixed range
+    /// knows this in advance.
     Tables(BTreeSet<TableId>),
 }
 
@@ -86,7 +87,8 @@ impl BinContents {
         self.dropped_at.remove(&table);
     }
 
-    /// Records which tables a change moves into the bin or out of it. Returns the new names of those moved into it.
+    /// Records which tables a change moves into the bin or out of it. Returns the new names of the tables that enter
+    /// the bin.
     pub(crate) fn apply(&mut self, change: &SchemaChange, commit_ts: CommitTs) -> Vec<TableName> {
         let dropped: &[TableRef] = match change {
             SchemaChange::DropDatabase { tables, .. } => tables,

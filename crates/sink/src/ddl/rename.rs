@@ -14,8 +14,8 @@ pub(super) struct Rename {
     pub(super) to: TableName,
 }
 
-/// Orders the renames of one DDL, given as tables before and after. Each name must be free when a table gets it. If
-/// tables swap their names, one of them first gets a temporary name. Several renames of one table become one.
+/// Orders the renames of one DDL, given as (before, after) pairs, so that each target name is free when it is needed.
+/// Breaks cycles with a temporary name. Merges multiple renames of the same table.
 pub(super) fn order_renames(renames: &[(&TableRef, &TableRef)]) -> Vec<Rename> {
     let mut waiting: Vec<Rename> = Vec::new();
     for (before, after) in renames {

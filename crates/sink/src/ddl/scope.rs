@@ -14,7 +14,7 @@ use crate::position::RecordId;
 use crate::schedule::Claim;
 use crate::sql::names::TableName;
 
-/// The databases and tables that a DDL changes. The intent row has them as JSON.
+/// The databases and tables that a DDL changes. Stored as JSON in the intent row.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DdlScope {
     /// The DDL may change or read any table.
@@ -43,7 +43,8 @@ impl DdlScope {
                 self.schemas.push(database.name.clone());
                 tables.iter().for_each(|table| self.add_table(table));
             }
-            // The text of a view names other tables. So does CREATE TABLE … LIKE, of which TiDB gets the text.
+            // A view refers to other tables. So does CREATE TABLE … LIKE, which a TiDB destination runs from the
+            // original text.
             SchemaChange::CreateTable(table) => {
                 self.everything |= table.table.kind == TableKind::View || destination == DbKind::TiDb;
                 self.add_table(table);
@@ -130,7 +131,7 @@ impl AppliedBefore {
         }
     }
 
-    /// Whether a DDL after this record names the table.
+    /// Whether a DDL later than `record` lists `table` by name in its scope.
     pub(crate) fn has_later_ddl_of(&self, table: &TableRef, record: RecordId) -> bool {
         let name = (table.schema.to_lowercase(), table.table.name.to_lowercase());
         self.tables.get(&name).is_some_and(|last_ddl| record < *last_ddl)

@@ -1,7 +1,7 @@
 //! Writes the statements of a DDL for SQLite.
 //!
 //! - Integers become INTEGER, floating-point numbers REAL, and bytes BLOB.
-//! - Everything else becomes TEXT, also decimals, times and BIGINT UNSIGNED: SQLite would round or refuse them.
+//! - Everything else becomes TEXT, including decimals, times and BIGINT UNSIGNED: SQLite would round or refuse them.
 //! - Texts are compared by their bytes, because SQLite does not have the source's collations. So values that are
 //!   unique in the source are also unique in SQLite.
 //! - For an ALTER TABLE, the sink creates a new table and copies the rows into it.
@@ -20,7 +20,8 @@ use crate::sql::literal::{push_hex_digits, sqlite_text};
 use crate::sql::names::{double_quote, sqlite_table, sqlite_table_name};
 use crate::warn_once::WarnOnce;
 
-/// Whether the column's integers may be too large for SQLite, which stores 64 bits with a sign. They become TEXT.
+/// Whether the column's integers may be too large for SQLite, whose integers are signed 64-bit. Such columns become
+/// TEXT.
 pub(crate) fn is_wide_number(column: &Column) -> bool {
     (column.ty.tp == tp::LONGLONG && column.ty.is_unsigned())
         || (column.ty.tp == tp::BIT && column.ty.flen > 63)
@@ -39,7 +40,8 @@ fn sqlite_type(column: &Column) -> &'static str {
     }
 }
 
-/// Whether SQLite evaluates a generated column as MySQL does: if it only adds, subtracts and multiplies integers.
+/// Whether SQLite evaluates a generated column as MySQL does. True only if the expression just adds, subtracts and
+/// multiplies integers.
 fn is_portable(table: &Table, column: &Column) -> bool {
     let is_integer =
         |name: String| table.column(&name).is_some_and(|c| c.ty.is_integer() && !is_wide_number(c));
@@ -124,7 +126,8 @@ fn create_table_statement(name: &str, table: &Table, label: &str, warnings: &mut
     format!("CREATE TABLE IF NOT EXISTS {name} ({})", lines.join(", "))
 }
 
-/// Lists the columns of an index. SQLite has no prefix lengths. Values with unique prefixes are unique, too.
+/// Lists the columns of an index. Drops prefix lengths, which SQLite lacks. This is safe, because values with unique
+/// prefixes are themselves unique.
 fn index_columns(index: &Index) -> String {
     let parts: Vec<String> = index.columns.iter().map(|part| double_quote(&part.name)).collect();
     parts.join(", ")
@@ -179,7 +182,8 @@ pub(super) fn rename_table(rename: &Rename) -> Vec<String> {
     statements
 }
 
-/// Writes the statements for an ALTER TABLE. If the table changes in SQLite, they copy it into a new one.
+/// Writes the statements for an ALTER TABLE. If the SQLite definition or the stored values change, the statements copy
+/// the rows into a new table.
 ///
 /// # Errors
 /// If the default of a new column does not fit its type.
@@ -253,7 +257,7 @@ fn plan_copy(
     Ok(TableCopy { old_table, new_table, columns, row_id, time_zone })
 }
 
-/// Returns a name of SQLite's row ID that is not also the name of a column.
+/// Returns an alias of SQLite's row ID that no column of `table` shadows.
 pub(crate) fn row_id(table: &Table) -> Option<&'static str> {
     let is_taken = |id: &&str| table.columns.iter().any(|c| c.name.eq_ignore_ascii_case(id));
     ["rowid", "_rowid_", "oid"].into_iter().find(|id| !is_taken(id))

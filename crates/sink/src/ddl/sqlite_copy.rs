@@ -11,7 +11,7 @@ pub(crate) struct TableCopy {
     pub(crate) new_table: String,
     /// The columns of the new table, and how to get their values.
     pub(crate) columns: Vec<(Column, ValueSource)>,
-    /// A name of SQLite's row ID. `None`: columns of the table have all names that it can have.
+    /// An alias of SQLite's row ID. `None`: the table's columns shadow all aliases.
     pub(crate) row_id: Option<&'static str>,
     /// Time zone in which to convert TIMESTAMPs to other types. `None`: UTC.
     pub(crate) time_zone: Option<Zone>,

@@ -1,4 +1,4 @@
-//! The statements by which the sink repeats a DDL in the destination.
+//! The statements that replay a DDL in the destination.
 
 use binlog_types::Zone;
 
@@ -11,11 +11,11 @@ use crate::ErrorLocation;
 pub(crate) struct DdlStatement {
     pub(crate) sql: String,
     pub(crate) location: ErrorLocation,
-    /// The database to which table names without a database belong. `None`: the statement has no such names.
+    /// The database for unqualified table names. `None`: the statement has no such names.
     pub(crate) default_schema: Option<String>,
     /// If the server refuses the statement, log it and continue.
     pub(crate) skip_if_refused: bool,
-    /// If this table does not exist, skip the statement. The name is that in SQLite.
+    /// If this table does not exist, skip the statement. The name has the format of `sqlite_table_name`.
     pub(crate) required_table: Option<String>,
     /// Time zone that the session needs for this statement. `None`: UTC.
     pub(crate) time_zone: Option<Zone>,

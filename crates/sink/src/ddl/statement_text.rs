@@ -1,8 +1,9 @@
-//! Repeats a DDL in a TiDB destination with its original text, which may use partitions and other features of TiDB.
+//! Replays a DDL in a TiDB destination from its original text, which may use partitions and other TiDB features.
 //!
 //! The sink changes the text in four cases:
 //!
-//! - It leaves out indexes that the sink has dropped before the DDL (see `dropped_indexes.rs`). Otherwise, the whole statement would fail.
+//! - It removes DROP INDEX clauses for indexes that the sink dropped early (see `dropped_indexes.rs`). Otherwise, the
+//!   whole statement would fail.
 //! - It turns TTL off, because the binlogs contain the rows that TTL deletes in the source.
 //! - It recovers a table by its name, and not by a job ID, because the destination has other job IDs.
 //! - It splits a batch of CREATE TABLE statements, because a table filter may exclude some of them.
@@ -52,8 +53,8 @@ impl Planner<'_> {
         }
     }
 
-    /// Returns the time zone of the source's session, in which TiDB read the times in the text. It is known from the
-    /// DDL job, or from the times themselves. Otherwise, the sink assumes the time zone in the settings.
+    /// Returns the time zone of the source's session, in which TiDB interpreted the DDL's time literals. Takes the zone
+    /// from the DDL job, or infers it from the literals. Falls back to the configured time zone.
     fn time_zone(&self) -> Option<Zone> {
         let known = self.ddl.zone.clone().filter(Zone::is_known);
         known.or_else(|| match time_zone_offset(self.ddl) {
@@ -142,10 +143,11 @@ fn with_ttl_off(text: &str) -> String {
     out + text.get(copied..).unwrap_or_default()
 }
 
-/// Finds out the time zone of the source's session, as an offset in seconds.
+/// Infers the time zone of the source's session, as a UTC offset in seconds.
 ///
-/// TiDB converts the default of a TIMESTAMP column to UTC, but the text still has the original time. The difference
-/// is the offset. The text can have several times, so this returns an offset only if exactly one valid offset fits all defaults.
+/// TiDB converts the default of a TIMESTAMP column to UTC, but the text still has the original time. The difference is
+/// the offset. The text can contain several time literals, so the result is `None` unless exactly one valid offset fits
+/// all defaults.
 fn time_zone_offset(ddl: &Ddl) -> Option<i32> {
     let literals: Vec<i64> = tokens(&ddl.query)
         .filter(|t| t.kind == TokenKind::Text)

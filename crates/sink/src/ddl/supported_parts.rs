@@ -1,15 +1,15 @@
-//! Selects the columns and indexes of a table that its copy in the destination has, too.
+//! Selects which columns and indexes of a table are created in the destination.
 
 use binlog_catalog::{Column, Index, Table};
 
 use crate::warn_once::WarnOnce;
 
-/// Returns the columns for the destination. Others are internal to TiDB.
+/// Returns the columns to create in the destination. The remaining columns are internal to TiDB.
 pub(super) fn visible_columns(table: &Table) -> impl Iterator<Item = &Column> {
     table.columns.iter().filter(|c| c.is_visible())
 }
 
-/// Returns the indexes for the destination. Logs a warning for each of the others, which are over expressions.
+/// Returns the indexes to create in the destination. Skips expression indexes, with a warning for each.
 pub(super) fn supported_indexes<'a>(
     table: &'a Table,
     label: &str,

@@ -20,7 +20,7 @@ pub(super) struct TableDiff<'a> {
 
 impl<'a> TableDiff<'a> {
     /// Matches columns by ID. A column gets a new ID if TiDB rewrites the rows to change its type. Such a column is
-    /// matched by its name, or by the text of the DDL, which tells its old name.
+    /// matched by its name, or by the old name in the DDL text.
     pub(super) fn new(before: &'a Table, after: &'a Table, ddl: &Ddl) -> Self {
         let mut dropped: Vec<&Column> = visible_columns(before)
             .filter(|old| !visible_columns(after).any(|new| new.id == old.id))

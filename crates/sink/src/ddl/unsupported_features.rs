@@ -1,4 +1,4 @@
-//! Warns about features of a table that only a TiDB destination gets.
+//! Warns about table features that are replicated only to TiDB destinations.
 
 use binlog_catalog::{Table, TableKind, TableRef};
 
@@ -6,7 +6,7 @@ use super::create::describe_table;
 use super::dialect::Dialect;
 use crate::warn_once::WarnOnce;
 
-/// Logs a warning for each such feature that `after` has and `before` did not have. `None`: the table is new.
+/// Logs a warning for each TiDB-only feature that is new in `after`. `before` is `None` for a new table.
 pub(super) fn report(dialect: &Dialect, before: Option<&Table>, after: &TableRef, warnings: &mut WarnOnce) {
     let table = &after.table;
     if table.kind != TableKind::Table || dialect.is_tidb() {

@@ -17,8 +17,8 @@ use crate::sql::layout::Layout;
 pub(crate) enum KeyedTable<'a> {
     /// The last state of each changed row. Their order does not matter.
     NetChanges(NetChanges<'a>),
-    /// All changes, in the order of the stream. Needed if only the destination has some column values, which an
-    /// update must keep, or if a row has no value for its key.
+    /// All changes, in the order of the stream. Needed if an update must preserve values that exist only in the
+    /// destination, or if a row lacks a value for its key.
     OneByOne(Vec<OrderedChange<'a>>),
 }
 
@@ -33,8 +33,8 @@ pub(crate) struct Batch<'a> {
     pub(crate) invalid_text_columns: Vec<(TableRef, String)>,
 }
 
-/// Splits the transactions into batches with only one definition of each table. Some DDLs change a table's definition
-/// without an event for the sink, so two transactions in a row may have different ones.
+/// Splits the transactions so that each table has a single definition within a batch. Consecutive transactions can see
+/// different definitions, because some DDLs change a table without producing an event for the sink.
 pub(crate) fn split_at_table_changes<'a>(transactions: Vec<&'a Transaction>) -> Vec<Vec<&'a Transaction>> {
     let mut batches: Vec<Vec<&'a Transaction>> = Vec::new();
     let mut batch: Vec<&'a Transaction> = Vec::new();
@@ -73,7 +73,7 @@ struct TableChanges<'a> {
     apply_one_by_one: bool,
 }
 
-/// Whether only an UPDATE statement can apply this update, because `after` does not have all values of the row.
+/// Whether only an UPDATE statement can apply this update, because `after` lacks some values of the destination's row.
 fn needs_update_statement(layout: &Layout, before: &Row, after: &Row) -> bool {
     // If no other unique key can conflict, ON DUPLICATE KEY UPDATE keeps the columns that only the destination has.
     let loses_extra_columns = layout.has_extra_columns
@@ -83,7 +83,7 @@ fn needs_update_statement(layout: &Layout, before: &Row, after: &Row) -> bool {
 
 impl<'a> Batch<'a> {
     /// Groups the changes of one batch of [`split_at_table_changes`]. Skips changes that an earlier run has applied:
-    /// in keyless tables up to `applied_progress`, and in all tables those for which `is_applied` returns true.
+    /// keyless changes up to `applied_progress`, and any change for which `is_applied` returns true.
     pub(crate) fn new(
         transactions: impl IntoIterator<Item = &'a Transaction>,
         applied_progress: RowProgress,
@@ -142,8 +142,8 @@ impl<'a> Batch<'a> {
                     table_changes.rows.push(row);
                 }
             }
-            // The last change completes the record or chunk. Save that, and not the number of the change: a later run
-            // may have another table filter, and then numbers the changes differently.
+            // At the last keyless change, mark the whole record or chunk as applied instead of saving the change's
+            // number. A later run may use a different table filter, and would then number the changes differently.
             if keyless.len() > earlier_changes
                 && let Some(last) = keyless.last_mut()
             {

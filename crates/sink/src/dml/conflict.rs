@@ -1,12 +1,12 @@
 //! Computes conflict keys. Rows that share a conflict key must be written in the order of the stream.
 //!
 //! A conflict key is a hash of the values in a unique key. The destination decides which values are equal, by its
-//! collations, padding and prefixes. So two values have the same hash if *any* server may treat them as equal.
-//! Different values with the same hash do no harm: their rows are only not written in parallel.
+//! collations, padding and prefixes. So two values must hash alike if *any* server might treat them as equal. A
+//! collision between different values is harmless: it only prevents their rows from being written in parallel.
 //!
 //! Some rows have no conflict key, and wait for all earlier changes of their table:
 //!
-//! - rows with a text that may equal a different one by rules of the collation (é = e, ß = ss)
+//! - rows with a string that the collation may treat as equal to a different string (é = e, ß = ss)
 //! - rows without a value for a column of a unique key
 
 use std::hash::{DefaultHasher, Hash as _, Hasher};
@@ -50,7 +50,8 @@ impl UniqueKeys {
     }
 
     /// Appends the conflict keys of a row. A written row has one for each unique key. A deleted row has only one, for
-    /// the key by which the sink finds it. False: the row has no conflict key, and must wait for its whole table.
+    /// the key by which the sink finds it. Returns false if the keys cannot be computed. The row must then wait for all
+    /// earlier changes of its table.
     pub(crate) fn push_conflict_keys(
         &self,
         table: &Table,
@@ -87,7 +88,7 @@ impl UniqueKeys {
 enum HashResult {
     Hashed,
     Null,
-    /// Another value may be equal, and no hash can show that.
+    /// The server may treat a different value as equal, in a way that the hash cannot capture.
     Unhashable,
 }
 
@@ -122,7 +123,7 @@ fn hash_double(hash: &mut DefaultHasher, value: f64) {
     (value + 0.0).to_bits().hash(hash);
 }
 
-/// Collations that, in ASCII, ignore only the case, trailing spaces and control characters.
+/// Collations that, for ASCII strings, ignore only letter case, trailing spaces and control characters.
 const CASE_ONLY_COLLATIONS: [&str; 10] = [
     "utf8mb4_general_ci",
     "utf8_general_ci",
@@ -147,7 +148,8 @@ fn hash_text(hash: &mut DefaultHasher, bytes: &[u8], collate: &str, prefix: Opti
     if !is_binary && (!text.is_ascii() || !CASE_ONLY_COLLATIONS.contains(&collate.as_str())) {
         return HashResult::Unhashable;
     }
-    // Ignore these differences for binary collations, too, because the destination may use another collation.
+    // Ignore case, trailing spaces and control characters even for binary collations, because the destination may use
+    // another collation.
     for byte in text.trim_end_matches(' ').bytes().filter(|b| !b.is_ascii_control()) {
         hash.write_u8(byte.to_ascii_lowercase());
     }

@@ -24,8 +24,8 @@ pub(crate) struct CopyCount<'a> {
     pub(crate) commit_ts: CommitTs,
 }
 
-/// Sums up all changes: first the deletes, then the inserts. `None`: a change does not have all values of its row,
-/// because only the destination knows them. Then the changes must be applied one by one.
+/// Returns the net count for each row, deletes before inserts. `None`: a change lacks values that only the destination
+/// knows, so the changes must be applied one by one.
 pub(crate) fn net_copy_counts<'r, 'a: 'r>(
     changes: impl IntoIterator<Item = &'r OrderedChange<'a>>,
 ) -> Option<Vec<CopyCount<'a>>> {

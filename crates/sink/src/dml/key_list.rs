@@ -5,8 +5,8 @@ use binlog_catalog::Row;
 use super::statement::{push_value, quoted_column};
 use crate::sql::layout::Layout;
 
-/// Maximum number of `(… IN (…))` groups in a condition. Servers compare each row with every group. With many of
-/// them, MySQL also plans the statement without looking into the index, and may scan the table.
+/// Maximum number of `(… IN (…))` groups in a condition. Servers compare each row with every group. With many groups,
+/// MySQL also skips its index dives during planning, and may choose a table scan.
 const MAX_GROUPS: usize = 100;
 
 /// Writes `` (`k` IN (1,2)) ``. For a key of several columns: `` (`k` = 1 AND `l` IN ('x','y')) OR (…) ``.
@@ -26,8 +26,8 @@ impl KeyList {
     /// The end of the condition. Append it after the last key.
     pub(crate) const CLOSING: &str = "))";
 
-    /// Appends the key of `row` to `sql`. Call it in the order of the keys, so that keys with the same first columns
-    /// share a group. False: the condition has [`MAX_GROUPS`], and the key was not appended.
+    /// Appends the key of `row` to `sql`. Push keys in sorted order, so that keys with equal leading columns share a
+    /// group. Returns false, without appending, if the key would need a group beyond [`MAX_GROUPS`].
     pub(crate) fn push(&mut self, sql: &mut String, layout: &Layout, row: &Row) -> bool {
         let key = layout.key_offsets.as_deref().unwrap_or_default();
         let Some((last_offset, leading_offsets)) = key.split_last() else { return false };

@@ -1,11 +1,11 @@
 //! Reduces all changes of a row to its last state: the row is deleted, or *put*, which means inserted or replaced.
 //!
-//! All deletes of a table run before all puts. The puts may then run in any order and in parallel, also if rows swap
+//! All deletes of a table run before all puts. The puts may then run in any order and in parallel, even if rows swap
 //! the values of a unique key. They do not conflict with each other, because all these rows exist together in the
 //! source. A put can only conflict with the old state of another changed row, and replaces it.
 //!
-//! Keys are compared by their bytes. Two keys may be equal by the collation of their column. Then at most one of the
-//! rows is put, after the other one is deleted.
+//! Keys are compared bytewise, so two distinct keys may be equal under their column's collation. In that case, at most
+//! one of the two rows is put, and only after the other has been deleted.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -20,17 +20,17 @@ use crate::sql::literal;
 /// The last state of a row.
 #[derive(Debug)]
 pub(crate) struct NetChange<'a> {
-    /// The first key column, or 0 if it is not an integer. Rows with near numbers go into the same statement.
+    /// The first key column, or 0 if it is not an integer. Sorting by it groups neighbouring rows into one statement.
     sort_number: i128,
     /// The key columns as SQL literals, separated by commas.
     pub(crate) key_literals: String,
-    /// Any state of the row, for the values of its key.
+    /// Any image of the row. Only its key values are used.
     pub(crate) key_row: &'a Row,
     /// `None`: the row is deleted.
     pub(crate) final_row: Option<&'a Row>,
     /// The first change inserted the row, so the destination should not have it yet.
     pub(crate) is_new: bool,
-    /// No change inserted or deleted the row.
+    /// All changes of the row were updates that kept its key.
     pub(crate) only_updated: bool,
     /// commit_ts of the last change.
     pub(crate) commit_ts: CommitTs,

@@ -14,6 +14,6 @@ pub(crate) struct OrderedChange<'a> {
     pub(crate) layout: Arc<Layout>,
     pub(crate) kind: &'a ChangeKind,
     pub(crate) commit_ts: CommitTs,
-    /// What to save as the row progress in the transaction of this change.
+    /// The row progress to save in the transaction that applies this change.
     pub(crate) progress_after: RowProgress,
 }

@@ -1,8 +1,8 @@
-//! Makes values for columns of unique keys that a row does not have.
+//! Generates placeholder values for unique-key columns that are missing from a row.
 //!
 //! While TiDB drops a column, it writes rows without the column, and no longer checks its unique indexes. The
-//! destination still has the column and the indexes. So each row needs another value there, and the same value again
-//! if the row is applied twice.
+//! destination still has the column and the indexes. So each row needs a distinct value in that column. The value must
+//! be deterministic, because the row may be applied twice.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 

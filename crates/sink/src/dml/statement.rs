@@ -143,8 +143,8 @@ pub(crate) fn update_from_values(layout: &Layout, columns: &[usize]) -> String {
     format!(" ON DUPLICATE KEY UPDATE {}", assignments.join(","))
 }
 
-/// Writes a DELETE for the rows that would conflict with `after` in a unique key, except `before` itself. `None`: no
-/// row can conflict, because `after` has no complete unique key.
+/// Writes a DELETE for the rows that would collide with `after` on a unique key, except `before` itself. `None`: no row
+/// can conflict, because `after` has no complete unique key.
 pub(crate) fn delete_conflicting_rows(layout: &Layout, before: &Row, after: &Row) -> Option<String> {
     let mut conditions: Vec<String> = Vec::new();
     for key in layout.unique_keys.key_columns() {
@@ -180,9 +180,9 @@ pub(crate) fn delete_conflicting_rows(layout: &Layout, before: &Row, after: &Row
 /// Writes the condition that finds rows by all values of `row`, byte for byte. Skips columns without a value.
 ///
 /// - `<=>` treats NULL as equal to NULL.
-/// - Text is compared twice: as bytes, because different texts may be equal by the collation, and as text, so that the
-///   server can use an index.
-/// - FLOAT columns are compared with the double of the same value.
+/// - Text is compared twice. The bytewise comparison tells apart strings that the collation treats as equal. The
+///   ordinary comparison lets the server use an index.
+/// - FLOAT values are widened to DOUBLE for the comparison.
 /// - JSON is compared as JSON. MariaDB has no JSON type, so there it is compared as text.
 pub(crate) fn equal_row_condition(layout: &Layout, row: &Row) -> String {
     let mut out = String::new();

@@ -1,4 +1,4 @@
-//! Continues after somebody has dropped a column in the destination while the sink writes to it.
+//! Recovers when somebody drops a column in the destination while the sink is running.
 //!
 //! The statements for this column fail. The sink then reads the table definitions again, and repeats all events that
 //! are not durable yet, as after a crash. This needs
@@ -13,7 +13,7 @@ use crate::mysql::session::columns::DestinationColumns;
 use crate::mysql::sink::MySqlSink;
 use crate::mysql::tables::state::SavedState;
 
-/// After so many attempts without progress, the sink returns the error.
+/// After this many attempts without progress, the sink returns the error.
 const MAX_ATTEMPTS: u32 = 3;
 
 impl MySqlSink {

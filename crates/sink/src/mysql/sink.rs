@@ -43,7 +43,7 @@ pub(crate) struct MySqlSink {
     pub(super) options: SinkOptions,
     server: Server,
     instance: Arc<ServerInstance>,
-    /// For everything except the jobs.
+    /// Runs all statements that are not part of a job.
     pub(super) main_connection: Connection,
     pub(super) pipeline: Pipeline,
     /// Checkpoint, progress and intents. `None`: the sink saves nothing.
@@ -119,13 +119,13 @@ impl MySqlSink {
         self.saved_state.as_ref()?.checkpoint
     }
 
-    /// The row progress of earlier runs after the checkpoint.
+    /// The row progress that earlier runs made beyond the checkpoint.
     pub(crate) fn earlier_progress(&self) -> RowProgress {
         self.saved_state.as_ref().map(|state| state.earlier_progress).unwrap_or_default()
     }
 
-    /// Saves the checkpoint. About once a minute, a checkpoint of a TiDB destination also gets the destination's
-    /// current timestamp. That is only possible while the destination has exactly the events up to the checkpoint.
+    /// Saves the checkpoint. For a TiDB destination, also records the destination's current timestamp, about once a
+    /// minute. This is possible only while the destination contains exactly the events up to the checkpoint.
     pub(crate) async fn save_checkpoint(&mut self, checkpoint: Checkpoint) -> Result<(), Error> {
         let equals_source = self.server.dialect.is_tidb()
             && self.pipeline.unfinished_jobs() == 0
@@ -135,8 +135,8 @@ impl MySqlSink {
         state.save(&mut self.main_connection, checkpoint, equals_source).await
     }
 
-    /// Whether to accept no events until all jobs have finished, because the next checkpoint needs the destination's
-    /// timestamp (see [`MySqlSink::save_checkpoint`]).
+    /// Whether to hold back new events until all jobs have finished, because the next checkpoint needs the
+    /// destination's timestamp (see [`MySqlSink::save_checkpoint`]).
     fn must_finish_all_jobs(&self) -> bool {
         let Some(state) = &self.saved_state else { return false };
         let saved = state.checkpoint.map_or(CommitTs::ZERO, |c| c.commit_ts);
@@ -211,7 +211,7 @@ impl MySqlSink {
         self.pipeline.submit(jobs)
     }
 
-    /// Returns how far an earlier run applied a DDL. `None`: it did not begin.
+    /// Returns how far an earlier run applied a DDL. `None`: no earlier run started it.
     fn earlier_intent(&self, record: RecordId) -> Option<Intent> {
         self.saved_state.as_ref().and_then(|state| state.earlier_intent(record))
     }
@@ -226,8 +226,8 @@ impl MySqlSink {
         if earlier_intent.is_some_and(|intent| intent.is_done) {
             return Ok(());
         }
-        // After a restart, an early index drop may come again before another record. If a later DDL of the table is done,
-        // the index may be a new one.
+        // After a restart, an early index drop may be emitted again, ahead of a different record. Skip it if a later
+        // DDL of the table has finished, because the index name may now refer to a new index.
         let is_outdated = |change: &SchemaChange| {
             matches!((change, &self.saved_state), (SchemaChange::AlterTable { before, .. }, Some(state))
                 if state.done_ddls.has_later_ddl_of(before, record))
@@ -310,7 +310,7 @@ impl MySqlSink {
             ));
         }
         let row_count: usize = batch.keyed.iter().map(row_count).sum();
-        // Spread few rows over all connections. Write many rows with long statements.
+        // Spread a small batch across all connections. Use longer statements for a large batch.
         let max_rows = (row_count / (2 * self.options.workers))
             .clamp(self.options.batch_rows, MAX_STATEMENT_ROWS.max(self.options.batch_rows));
         let writer = StatementWriter { server: &self.server, max_rows, run_comment: &self.run_comment };
@@ -336,8 +336,8 @@ impl MySqlSink {
             jobs.extend(merge_into_transaction(planned, &batch.keyless, limits)?);
             return Ok(());
         }
-        // With late rows, these may be the net changes of many records. Only all of them together make the row progress
-        // true that is saved with them.
+        // With `late_rows`, the keyless changes may be the net changes of many records. The saved row progress is
+        // correct only once all of them are applied, so keep them in one transaction.
         let max_changes = if self.options.late_rows { usize::MAX } else { MAX_KEYLESS_CHANGES };
         for chunk in batch.keyless.chunks(max_changes) {
             let Some(last) = chunk.last() else { continue };

@@ -11,7 +11,7 @@ pub(crate) struct UnfinishedEvents {
     /// The events of each submission, with its last ticket.
     pub(super) submissions: VecDeque<(u64, Arc<Vec<Event>>)>,
     pub(super) last_durable_ticket: u64,
-    /// All of them must be applied again.
+    /// Whether all `submissions` must be applied again.
     pub(super) must_repeat: bool,
     pub(super) failed_attempts: u32,
 }

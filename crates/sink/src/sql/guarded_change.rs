@@ -18,7 +18,7 @@ pub struct GuardedChange {
     pub expected: Option<Row>,
     /// The row after the change. `None`: delete it. Columns without a value keep their old one or get the default.
     pub wanted: Option<Row>,
-    /// Copies of the row in a keyless table, otherwise 1.
+    /// Number of identical rows to insert or delete in a keyless table. Otherwise 1.
     pub copies: u64,
 }
 
@@ -31,8 +31,8 @@ pub struct GuardedStatement {
     pub changed_rows: u64,
 }
 
-/// Writes the change in the MySQL dialect. MySQL, MariaDB and TiDB understand it. If the row is not as expected, the statement changes nothing,
-/// or fails. `None`: there is nothing to change.
+/// Writes the change as SQL that MySQL, MariaDB and TiDB all accept. If the row is not as expected, the statement
+/// changes nothing, or fails. `None`: there is nothing to change.
 pub fn render_guarded_change(change: &GuardedChange) -> Option<GuardedStatement> {
     let layout = Layout::new(&change.table);
     let sql = match (&change.expected, &change.wanted) {
@@ -73,8 +73,8 @@ pub fn render_guarded_change(change: &GuardedChange) -> Option<GuardedStatement>
     Some(GuardedStatement { sql: sql + ";", changed_rows: change.copies })
 }
 
-/// Writes the condition that finds rows by all values of `row`. MySQL and TiDB compare JSON as JSON, because each writes it as another text. MariaDB
-/// skips the comments, and so compares it as text: it has no JSON type.
+/// Writes the condition that finds rows by all values of `row`. MySQL and TiDB compare JSON values as JSON, because
+/// their text formats differ. MariaDB has no JSON type: it ignores the versioned comments, and compares the text.
 fn expected_row_condition(layout: &Layout, row: &Row) -> String {
     let is_json = |v: &Option<Value>| matches!(v, Some(Value::Json(_)));
     let without_json: Row = row.iter().map(|v| if is_json(v) { None } else { v.clone() }).collect();

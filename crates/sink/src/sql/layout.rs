@@ -38,12 +38,12 @@ impl Layout {
         Self::for_destination(table, &TableDifferences::default())
     }
 
-    /// Returns the layout for another kind of database.
+    /// Sets the kind of the destination.
     pub(crate) fn with_kind(self, kind: DbKind) -> Self {
         Layout { kind, ..self }
     }
 
-    /// Creates the layout for a destination that has other columns than the source.
+    /// Creates the layout for a destination whose columns differ from the source's.
     pub(crate) fn for_destination(table: &TableRef, destination: &TableDifferences) -> Self {
         let mut written_columns = writable_columns(&table.table);
         written_columns.retain(|offset| !destination.unwritable_columns.contains(offset));
@@ -101,7 +101,7 @@ impl Layout {
         })
     }
 
-    /// Whether the row has values for its key. It does not while TiDB drops a column of the key.
+    /// Whether the row has values for its key. A value is missing while TiDB is dropping a key column.
     pub(crate) fn has_key_values(&self, row: &Row) -> bool {
         self.key_offsets.iter().flatten().all(|offset| row.get(*offset).is_some_and(Option::is_some))
     }
@@ -117,7 +117,8 @@ impl Layout {
     }
 }
 
-/// Returns the positions of the columns by which a sink finds a row. `None`: no key, so it compares all columns.
+/// Returns the positions of the columns by which a sink finds a row. `None`: the table is keyless, and the sink
+/// compares all columns.
 pub fn key_columns(table: &Table) -> Option<Vec<usize>> {
     table.key_columns()
 }

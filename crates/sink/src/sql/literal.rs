@@ -13,7 +13,7 @@ pub(crate) fn push_literal(out: &mut String, value: &Value, column: &Column) {
         Value::Null => out.push_str("NULL"),
         Value::Int(v) | Value::Year(v) => push_display(out, v),
         Value::UInt(v) | Value::Enum(v) | Value::Set(v) | Value::Bit(v) => push_display(out, v),
-        // As the double of the same value. The shorter decimal text of an f32 would be another double.
+        // Widen to f64 first. The server would parse the shorter f32 text as a different double.
         Value::Float(v) => push_double(out, f64::from(*v)),
         Value::Double(v) => push_double(out, *v),
         Value::Decimal(text) if text.bytes().all(|b| b.is_ascii_digit() || b == b'-' || b == b'.') => {

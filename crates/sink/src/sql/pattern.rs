@@ -7,7 +7,7 @@ use crate::sql::layout::{Layout, key_columns};
 use crate::sql::literal;
 use crate::sql::names::{backtick, double_quote};
 
-/// Stands for a long value.
+/// The length and checksum of a long value, compared in place of the value itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ValueDigest {
     /// Position of the column in the table.
@@ -79,7 +79,7 @@ pub(crate) fn count_copies_query(layout: &Layout, patterns: &[RowPattern<'_>]) -
     count_query(&table, conditions.iter().map(String::as_str), &conditions.join(" OR "))
 }
 
-/// Returns the counts that a [`count_copies_query`] has found, one for each of `patterns` patterns.
+/// Converts the result of a [`count_copies_query`] to one count per pattern. `patterns` is the number of patterns.
 pub(crate) fn copy_counts(patterns: usize, rows: Vec<Vec<Option<String>>>) -> Vec<u64> {
     let mut copies = vec![0; patterns];
     for row in rows {
@@ -93,7 +93,7 @@ pub(crate) fn copy_counts(patterns: usize, rows: Vec<Vec<Option<String>>>) -> Ve
     copies
 }
 
-/// Returns the rows with only the values of their key.
+/// Returns copies of `rows` with all non-key values removed.
 pub(crate) fn only_keys(table: &Table, rows: &[&Row]) -> Vec<Row> {
     let key = key_columns(table).unwrap_or_default();
     let only_key = |row: &&Row| -> Row {
@@ -104,7 +104,8 @@ pub(crate) fn only_keys(table: &Table, rows: &[&Row]) -> Vec<Row> {
 }
 
 /// Writes a query that counts for each condition how many rows meet it, in one pass over the table. A row counts only
-/// for the first condition that it meets. The result has the index and the count of each condition, if that is not 0.
+/// for the first condition that it meets. The result has one (index, count) row for each condition with a non-zero
+/// count.
 ///
 /// `any_condition` joins the conditions by OR.
 pub(crate) fn count_query<'a>(

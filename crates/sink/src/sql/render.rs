@@ -20,8 +20,8 @@ pub const SESSION_SQL: &str = "SET NAMES utf8mb4;\nSET time_zone = '+00:00';\n\
     SET autocommit = 1, sql_safe_updates = 0;\n\
     SET foreign_key_checks = 0 /*M! , check_constraint_checks = 0 */ /*T! , allow_auto_random_explicit_insert = 1 */;\n";
 
-/// Starts a transaction in which each statement finds conflicts itself. Otherwise, TiDB would find some of them only at the end. Other servers skip the
-/// comment.
+/// Starts a transaction in which each statement reports conflicts immediately. In optimistic mode, TiDB would report
+/// some of them only at COMMIT. Other servers ignore the comment.
 pub const BEGIN_SQL: &str = "BEGIN /*T! PESSIMISTIC */";
 
 /// The database for which to write SQL text.

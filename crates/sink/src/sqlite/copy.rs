@@ -64,7 +64,7 @@ async fn convert_rows(
     let insert = format!("{insert_into} VALUES ({})", vec!["?"; copy.columns.len()].join(","));
     let id = copy.row_id.unwrap_or("0");
     let select = format!("SELECT {id},{} FROM {}", source_names.join(","), copy.old_table);
-    // SQLite finds a page quickly by the row ID. Without a name for that, it must count the rows before the page.
+    // Paginate by row ID, which is fast. If columns shadow all its aliases, fall back to OFFSET.
     let (first_page, next_page) = match copy.row_id {
         Some(id) => (
             format!("{select} ORDER BY {id} LIMIT {PAGE_ROWS}"),

@@ -194,7 +194,8 @@ async fn apply_one_by_one(
             && let ChangeKind::Update { before, after } = change.kind
             && layout.has_key_values(before)
         {
-            // Another row has replaced this one: rows may come late, and again.
+            // The row is missing. With `late_rows`, changes can be replayed, and another row may have replaced this
+            // one. Insert it again.
             let row = with_placeholders(layout, after, change.progress_after);
             let columns = layout.columns_with_value(&row);
             let sql = insert_statement("INSERT OR REPLACE", layout, &columns, 1);

@@ -1,7 +1,7 @@
 //! Applies events to a SQLite file.
 //!
 //! Each call of `apply` is one transaction, which also saves the position. So each event is applied exactly once,
-//! also DDL and rows of keyless tables. With `late_rows`, rows of tables with a key may be applied again.
+//! including DDL and rows of keyless tables. With `late_rows`, rows of tables with a key may be applied again.
 
 use std::path::Path;
 use std::time::Duration;
@@ -87,7 +87,7 @@ impl SqliteSink {
 
     pub(crate) async fn apply(&mut self, events: &[Event]) -> Result<(), Error> {
         let applied = self.applied_progress();
-        // Late rows may be older than the progress. `write_rows` skips those that are applied.
+        // Late rows may be older than the progress. `write_rows` skips the ones that are already applied.
         let may_be_late = |event: &Event| self.late_rows && matches!(event, Event::Transaction(_));
         let is_new = |event: &&Event| {
             self.saved_state.is_none() || RowProgress::after(event) > applied || may_be_late(event)
@@ -175,8 +175,8 @@ impl SqliteSink {
         }
     }
 
-    /// Drops all tables that a dropped database still has. The DDL may not name all of them, because the program does
-    /// not know tables from before the point where it started to read the stream.
+    /// Drops the remaining tables of a dropped database. The DDL may not list them all, because the program may not
+    /// know tables created before it started reading the stream.
     async fn drop_remaining_tables(&mut self, database: &str, commit_ts: CommitTs) -> Result<(), Error> {
         let prefix = sqlite_text(&sqlite_table_name(database, ""));
         let sql = format!(
@@ -196,7 +196,8 @@ impl SqliteSink {
     }
 
     async fn write_rows(&mut self, transactions: Vec<&Transaction>) -> Result<(), Error> {
-        // An earlier run may have applied some rows of the first transaction, if that arrived in other chunks.
+        // An earlier run may have applied some rows of the first transaction, if that run split it into different
+        // chunks.
         let saved_state = self.saved_state.as_ref();
         let applied = saved_state.map(|state| state.applied_progress).unwrap_or_default();
         for transactions in split_at_table_changes(transactions) {

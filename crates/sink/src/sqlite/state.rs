@@ -1,13 +1,13 @@
 //! Saves what a later run needs to continue, in tables of the file:
 //!
 //! - `checkpoint`: the position up to which everything is applied
-//! - `progress`: the last record after the checkpoint that is applied
+//! - `progress`: the last fully applied record after the checkpoint
 //! - `part`: how many row changes of the next record are applied, if it arrives in chunks
-//! - `applied_ddl`: the DDLs after the checkpoint that are applied. Rows of their tables from before a DDL must not be
-//!   applied after it. Only with [`SinkOptions::late_rows`](crate::SinkOptions::late_rows)
+//! - `applied_ddl`: the DDLs applied after the checkpoint, so that older rows of their tables are not applied again.
+//!   Used only with [`SinkOptions::late_rows`](crate::SinkOptions::late_rows)
 //!
-//! `progress` and `part` also have the checkpoint that was the last one when they were written. If the stored
-//! checkpoint is lower, somebody has set it back on purpose. Then the sink ignores both tables, with a warning.
+//! `progress` and `part` also record the checkpoint that was current when they were written. If the stored checkpoint
+//! is lower, somebody has rewound it on purpose. The sink then ignores the row, and logs a warning.
 
 use binlog_catalog::{Ddl, TableRef};
 use binlog_types::{ClusterId, CommitTs, StartTs};
@@ -104,7 +104,8 @@ impl SavedState {
         Ok(())
     }
 
-    /// Reads the progress from `table`. `applied_changes`: the column or constant with their number.
+    /// Reads the progress from `table`. `applied_changes` is the SQL expression (a column or a constant) for the number
+    /// of applied changes.
     async fn read_applied_progress(
         &mut self,
         connection: &mut SqliteConnection,
@@ -139,7 +140,8 @@ impl SavedState {
         Ok(())
     }
 
-    /// Whether an earlier run has applied a later DDL of the table, and so also these rows.
+    /// Whether an earlier run applied a DDL of `table` after `record`. If so, it also applied the table's rows in
+    /// `record`.
     pub(super) fn is_applied(&self, table: &TableRef, record: RecordId) -> bool {
         self.applied_before.is_applied(table, record)
     }
@@ -168,7 +170,7 @@ impl SavedState {
         Ok(())
     }
 
-    /// Saves that a DDL is applied. Call this in its transaction.
+    /// Records a DDL as applied. Call this in the DDL's transaction.
     pub(super) async fn save_applied_ddl(
         &self,
         connection: &mut SqliteConnection,

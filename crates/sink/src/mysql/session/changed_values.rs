@@ -1,4 +1,4 @@
-//! Stores values that the server cannot store unchanged, and logs which columns have changed values.
+//! Lets the server coerce values that it cannot store exactly, and logs a warning about them.
 //!
 //! Sessions use strict mode, so the server refuses such a value first. Then the sink runs the statement again without
 //! strict mode. The server changes the value, and returns a warning that names the column.
@@ -16,7 +16,7 @@ const DISABLE_STRICT_MODE: &str =
     "SET SESSION sql_mode = REPLACE(@@SESSION.sql_mode, 'STRICT_ALL_TABLES', '')";
 const ENABLE_STRICT_MODE: &str = "SET SESSION sql_mode = CONCAT(@@SESSION.sql_mode, ',STRICT_ALL_TABLES')";
 
-/// Codes of warnings after a DDL: the server has made an index shorter, or has chosen another column type.
+/// Warning codes for a DDL: the server shortened an index, or substituted another column type.
 const CHANGED_BY_DDL: [u32; 2] = [1071, 1246];
 
 impl Connection {

@@ -1,4 +1,4 @@
-//! Tracks which columns the destination's tables have. They may have fewer or other columns than the source's.
+//! Tracks which columns the destination's tables have. These may differ from the source's columns.
 //!
 //! The sink reads the columns of each table once. Afterwards, it computes how each DDL changes them, because reading
 //! them would have to wait for the DDL. It reads a table again if it does not know the result of a DDL: the DDL was
@@ -20,14 +20,14 @@ use crate::mysql::work::pipeline::Pipeline;
 use crate::sql::layout::TableDifferences;
 use crate::sql::literal;
 
-/// How often to read a table with missing columns again, because somebody may have added them.
+/// How often to reread the definition of a table that lacks columns, in case somebody has added them.
 const REREAD_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The columns that a table has in the destination.
 #[derive(Debug, Default)]
 struct TableColumns {
-    /// Whether the sink can write each column (not if it is generated), by its name in lower case. Empty: the table
-    /// does not exist, and the first statement for it will fail.
+    /// Maps each lowercase column name to whether the column is writable (not generated). Empty: the table does not
+    /// exist, and the first statement for it will fail.
     is_writable: HashMap<String, bool>,
     /// When the sink noticed that columns of the source are missing.
     missing_since: Option<Instant>,
@@ -59,7 +59,7 @@ impl TableColumns {
 #[derive(Debug, Default)]
 pub(crate) struct DestinationColumns {
     tables_by_schema: HashMap<Arc<str>, HashMap<String, TableColumns>>,
-    /// The sink reads a table only after the events up to this ticket are applied (see [`crate::Ticket`]).
+    /// The sink reads a table's definition only after the events up to this ticket are applied (see [`crate::Ticket`]).
     readable_after: u64,
     last_ddl_ticket: u64,
     /// See [`crate::SinkOptions::skip_missing_columns`].
@@ -147,7 +147,7 @@ impl DestinationColumns {
     pub(crate) fn apply_ddl(&mut self, ddl: &Ddl, may_be_applied: bool, ticket: u64) {
         self.last_ddl_ticket = ticket;
         if ddl.changes.is_empty() {
-            // The DDL is skipped, and somebody may have changed the destination by hand instead. So read it again.
+            // The DDL was skipped, and an operator may have made the change by hand. So reread all table definitions.
             return self.forget_all();
         }
         let mut renamed = Vec::new();

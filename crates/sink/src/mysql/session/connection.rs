@@ -14,7 +14,7 @@ use crate::mysql::session::server_identity::ServerInstance;
 use crate::sql::literal;
 use crate::{Error, MySqlDestination, NotApplied, StatementKind, StatementObserver};
 
-/// Attempts before an error is returned. With the pauses, they take over four minutes, so that a server can restart.
+/// Maximum number of attempts. With backoff they span over four minutes, enough for a server to restart.
 const MAX_ATTEMPTS: u32 = 60;
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const MAX_PAUSE: Duration = Duration::from_secs(5);
@@ -34,9 +34,9 @@ pub(crate) struct Connection {
     destination: MySqlDestination,
     /// `None`: not opened yet, or lost.
     session: Option<MySqlConnection>,
-    /// Remembered when the session is lost, because the server may still run its last statement.
+    /// Kept after the session is lost, because the server may still be running its last statement.
     last_session_id: Option<SessionId>,
-    /// The server to which the address must lead. `None`: any.
+    /// The server that each new session must reach. `None`: any server.
     required_server: Option<Arc<ServerInstance>>,
     /// Refuse a server that may have lost acknowledged rows, because a checkpoint would rely on them.
     relies_on_commits: bool,
@@ -70,7 +70,7 @@ impl Connection {
         Connection { required_server, update_mark_statement, observer, ..Self::new(destination) }
     }
 
-    /// From now on, refuses other servers than the current one.
+    /// Pins the connection to the current server. Reconnecting to any other server fails from now on.
     pub(crate) async fn pin_server(&mut self) -> sqlx::Result<Arc<ServerInstance>> {
         let server = Arc::new(ServerInstance::of(self.session().await?).await?);
         (self.required_server, self.relies_on_commits) = (Some(Arc::clone(&server)), true);
@@ -228,8 +228,8 @@ impl Connection {
         self.execute_with_timeout(&Arc::new(sql.to_owned())).await
     }
 
-    /// Runs a statement once, without a time limit. Regularly asks the server whether it still runs the statement: if
-    /// the connection broke unnoticed, no answer would ever arrive.
+    /// Runs a statement once, without a time limit. Periodically checks that the server is still running the statement,
+    /// because a silently broken connection would otherwise hang forever.
     async fn execute_long(&mut self, sql: &Arc<String>) -> sqlx::Result<u64> {
         let query = sqlx::raw_sql(AssertSqlSafe(Arc::clone(sql)));
         self.session().await?;
@@ -289,8 +289,8 @@ impl Connection {
         }
     }
 
-    /// Ends the statements that an earlier run left behind, because they could take effect after new ones. They
-    /// contain `run_comment`. An account needs no privilege to end its own sessions.
+    /// Kills statements left over from an earlier run, because they could take effect after new ones. Identifies them
+    /// by `run_comment`. An account needs no privilege to kill its own sessions.
     pub(crate) async fn kill_old_statements(&mut self, run_comment: &str) -> sqlx::Result<()> {
         let sql = format!(
             "SELECT CAST(ID AS UNSIGNED) FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() AND LEFT(INFO, 200) LIKE '%{}%'",
@@ -329,8 +329,8 @@ impl Connection {
         }
     }
 
-    /// Drops the session, also in the middle of a statement. The next statement opens a new one, which ends the old one
-    /// on the server.
+    /// Drops the session, even in the middle of a statement. The next statement opens a new session, and kills the old
+    /// one on the server.
     pub(crate) fn abandon_session(&mut self) {
         self.session = None;
     }
@@ -357,14 +357,14 @@ impl Connection {
     }
 }
 
-/// Decides about retries, and waits before each one, longer and longer.
+/// Retry policy with exponential backoff.
 #[derive(Debug, Default)]
 pub(crate) struct Backoff {
     attempts: u32,
 }
 
 impl Backoff {
-    /// Waits before the next attempt. False: there is none, because a retry does not help, or there were too many.
+    /// Waits before the next attempt. Returns false if the error is permanent or the attempts are exhausted.
     pub(crate) async fn wait_for_retry(&mut self, error: &sqlx::Error) -> bool {
         self.attempts += 1;
         if classify(error) == ErrorClass::Permanent || self.attempts >= MAX_ATTEMPTS {
@@ -379,7 +379,7 @@ impl Backoff {
     }
 }
 
-/// Waits for the answer to a statement while the server says that it runs the statement, and then a bit longer.
+/// Waits for a statement's result as long as the server is running it, plus `LAST_ANSWER_TIMEOUT`.
 async fn wait_while_running<T>(
     destination: &MySqlDestination,
     session_id: &SessionId,

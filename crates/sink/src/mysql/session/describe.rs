@@ -34,7 +34,8 @@ fn condition(schema: &str, name: &str) -> String {
     format!("table_schema = {} AND table_name = {}", literal::text(schema), literal::text(name))
 }
 
-/// Makes a table definition of the results of both queries. `None`: the server has no such table.
+/// Builds a table definition from the results of `columns_query` and `indexes_query`. `None`: the server has no such
+/// table.
 pub(crate) fn table_definition(name: &str, columns: TextRows, indexes: TextRows) -> Option<Table> {
     let columns: Vec<Column> = columns
         .into_iter()
@@ -137,7 +138,7 @@ pub(crate) fn type_arguments(column_type: &str) -> (Vec<i64>, Vec<String>) {
     (numbers, names)
 }
 
-/// Returns a name of an ENUM or SET without its quotes and escapes.
+/// Returns an ENUM or SET label without its quotes and escapes.
 fn unquoted_name(quoted: &str) -> String {
     let inner = quoted.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\'')).unwrap_or(quoted);
     let inner = inner.replace("''", "'");
@@ -155,7 +156,7 @@ fn unquoted_name(quoted: &str) -> String {
     out
 }
 
-/// Returns the number of a type in TiDB and in the MySQL protocol.
+/// Returns the type code that TiDB and the MySQL protocol use for a type name.
 pub(crate) fn type_code(name: &str) -> u8 {
     let codes: HashMap<&str, u8> = HashMap::from([
         ("tinyint", tp::TINY),

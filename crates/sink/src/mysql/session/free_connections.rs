@@ -5,7 +5,7 @@ use sqlx::Row as _;
 use crate::Error;
 use crate::mysql::session::connection::Connection;
 
-/// The server must have at least so many connections left for others.
+/// Minimum number of connections to leave free for other clients.
 const MIN_SPARE_CONNECTIONS: u64 = 2;
 
 /// Returns `wanted`, or fewer if the server has too few free connections.

@@ -18,7 +18,8 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
 /// - `ALLOW_INVALID_DATES`: dates like 2020-02-31 are stored as they are.
 /// - `STRICT_ALL_TABLES`: the server refuses values that it cannot store (see [`super::changed_values`]).
 ///
-/// This also removes the mode `IGNORE_SPACE`, which sqlx sets. With it, no table can have the name `count`.
+/// This also removes the mode `IGNORE_SPACE`, which sqlx sets. That mode makes function names such as `count` reserved
+/// words.
 const REQUIRED_SETTINGS: [&str; 5] = [
     "SET SESSION sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES,STRICT_ALL_TABLES'",
     "SET SESSION time_zone = '+00:00'",
@@ -32,7 +33,7 @@ const REQUIRED_MODES: &str = "NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES,STRICT_A
 
 /// Settings that some servers do not have, or allow only to some accounts. The server may refuse them.
 const OPTIONAL_SETTINGS: [&str; 16] = [
-    // The usual defaults. The server's configuration may have others.
+    // Restore the usual defaults, in case the server's configuration overrides them.
     "SET SESSION sql_safe_updates = 0",
     "SET SESSION sql_select_limit = 18446744073709551615",
     "SET SESSION completion_type = 0",
@@ -51,13 +52,13 @@ const OPTIONAL_SETTINGS: [&str; 16] = [
     "SET SESSION explicit_defaults_for_timestamp = 1",
     "SET SESSION allow_auto_random_explicit_insert = 1",
     "SET SESSION tidb_txn_mode = 'optimistic'",
-    // In a pessimistic transaction, each statement finds its own duplicate values. Otherwise only COMMIT would.
+    // In pessimistic transactions, report duplicate keys at each statement instead of at COMMIT.
     "SET SESSION tidb_constraint_check_in_place_pessimistic = 1",
     "SET SESSION tidb_placement_mode = 'ignore'",
 ];
 
-/// Makes MariaDB round fractions of a second as MySQL and TiDB do. Otherwise, a new column type could give other
-/// values than in the source. For other servers, the mode is in a comment.
+/// Makes MariaDB round fractions of a second as MySQL and TiDB do. Otherwise, changing a column's type could produce
+/// values that differ from the source's. The mode is in an executable comment, which other servers ignore.
 const ROUND_TIMES_SETTING: &str =
     "SET SESSION sql_mode = CONCAT(@@SESSION.sql_mode, '' /*M!100401 , ',TIME_ROUND_FRACTIONAL' */)";
 
@@ -105,7 +106,8 @@ pub(crate) async fn with_timeout<T>(
     result.unwrap_or_else(|_| Err(timeout_error(format!("no answer within {limit:?}"))))
 }
 
-/// Makes an error that closes the connection. Otherwise the next statement could get the late answer of this one.
+/// Returns an I/O error, which makes the caller drop the connection. Otherwise, the next statement could receive the
+/// late response to this one.
 pub(crate) fn timeout_error(text: String) -> sqlx::Error {
     sqlx::Error::Io(std::io::Error::new(std::io::ErrorKind::TimedOut, text))
 }
@@ -118,7 +120,7 @@ pub(crate) async fn open(
     with_timeout(Some(OPEN_TIMEOUT), async {
         let mut connection = connect(destination).await?;
         let session_id = SessionId::of(&mut connection).await?;
-        // On another server, the number may belong to an unrelated session.
+        // On another server, the same ID may belong to an unrelated session.
         if let Some(previous) = previous_session.filter(|previous| previous.server == session_id.server) {
             end_session(&mut connection, previous.id).await;
         }

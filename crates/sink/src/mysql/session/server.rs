@@ -19,7 +19,7 @@ pub(crate) struct Server {
     pub(crate) max_packet_bytes: usize,
 }
 
-/// Longer multi-row statements are not faster.
+/// Size limit for multi-row statements. Larger statements are no faster.
 const DEFAULT_STATEMENT_BYTES: usize = 1 << 20;
 
 impl Server {

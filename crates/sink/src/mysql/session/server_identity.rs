@@ -1,8 +1,8 @@
 //! Checks that the destination has not lost acknowledged rows.
 //!
-//! After a failover, the same address may lead to a replica that does not have the last commits. A server may also
-//! lose its last commits if it is killed and does not sync them. Then the sink stops, because it does not know which
-//! rows are missing. A new sink continues from the checkpoint that the server has (see
+//! After a failover, the same address may lead to a replica that does not have the last commits. A server that does not
+//! sync each commit may also lose its last commits when it is killed. Then the sink stops, because it does not know
+//! which rows are missing. A new sink continues from the checkpoint that the server has (see
 //! [`Error::may_have_lost_rows`](crate::Error::may_have_lost_rows)).
 
 use std::collections::HashMap;
@@ -18,7 +18,7 @@ use crate::ddl::dialect::DbKind;
 /// How much the computed start time of the same server may vary: servers report their uptime in whole seconds.
 const UPTIME_TOLERANCE: Duration = Duration::from_secs(3);
 
-/// Stands for all servers of a TiDB cluster, because they have the same rows.
+/// The name used for every server of a TiDB cluster, because they all serve the same data.
 const TIDB_NAME: &str = "TiDB";
 
 /// What a server says about itself.
@@ -91,7 +91,7 @@ impl ServerInstance {
         Ok(())
     }
 
-    /// Returns an error if the server may have lost commits. Call this before you save that rows are applied.
+    /// Returns an error if the server may have lost commits. Call this before recording rows as applied.
     pub(crate) fn check_commits(&self) -> sqlx::Result<()> {
         if self.may_have_lost_commits.load(Ordering::SeqCst) {
             let reason = format!("{} restarted, and does not sync each commit", self.initial.name);

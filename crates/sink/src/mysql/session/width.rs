@@ -41,7 +41,8 @@ pub(crate) fn is_narrower(destination: &DestinationType, source: &Column) -> boo
             date_only || first_number.unwrap_or(0) < i64::from(ty.fsp())
         }
         tp::ENUM | tp::SET if matches!(name, "enum" | "set") => {
-            // The sink writes numbers, so the destination must have the same values in the same order.
+            // The sink writes ENUM and SET values as numbers, so the destination must have the same labels in the same
+            // order.
             let (_, names) = type_arguments(&destination.column_type);
             let is_same = |(name, elem): (&String, &String)| *name == elem.to_lowercase();
             names.len() < ty.elems.len() || !names.iter().zip(&ty.elems).all(is_same)

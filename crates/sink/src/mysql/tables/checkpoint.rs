@@ -1,7 +1,8 @@
 //! Reads and writes the checkpoint table, in the format of the Go version of TiDB Binlog (the *original*).
 //!
 //! If two drainers of the same cluster use one checkpoint table by mistake, each would continue from the other's
-//! checkpoint. So the sink replaces a checkpoint only if it has written it itself, and otherwise stops with an error.
+//! checkpoint. So the sink overwrites the checkpoint only if it is unchanged since the sink last read or wrote it.
+//! Otherwise, the sink stops with an error.
 //!
 //! The table `checkpoint_history` has earlier checkpoints and two special rows: [`ID_SLOT`] and [`LAST_SAVED_SLOT`].
 
@@ -22,16 +23,16 @@ const DEFAULT_TABLE: &str = "checkpoint";
 const MAX_HISTORY_ROWS: u64 = 120;
 /// Time between two checkpoints in the history.
 const HISTORY_INTERVAL: Duration = Duration::from_secs(60);
-/// How often a checkpoint gets the current timestamp of a TiDB destination. The original uses the same interval.
+/// How often to record a TiDB destination's current timestamp in the checkpoint. The original uses the same interval.
 const DESTINATION_TIME_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Row of the history with the ID of the checkpoint table. The default table has none.
+/// The history row that stores the ID of the checkpoint table. The default checkpoint table has no ID.
 const ID_SLOT: i32 = -1;
-/// Row of the history with the checkpoint that this program saved last. If the checkpoint table has a higher one,
+/// The history row that stores the checkpoint that this program saved last. If the checkpoint table has a higher one,
 /// another drainer has written it.
 const LAST_SAVED_SLOT: i32 = -2;
-/// If the original drainer is killed, it may have applied events of so many milliseconds after its checkpoint: it
-/// saves one every three seconds, and meanwhile applies a batch.
+/// How far beyond its checkpoint a killed original drainer may have applied events. The original saves a checkpoint
+/// every three seconds, and may be applying another batch at that moment.
 const MAX_ORIGINAL_LAG_MILLIS: u64 = 10_000;
 
 /// Contents of [`LAST_SAVED_SLOT`].
@@ -213,7 +214,8 @@ impl CheckpointTable {
             commit_ts: checkpoint.commit_ts.raw(),
             in_doubt_through: if still_in_doubt { in_doubt_through.raw() } else { 0 },
         };
-        // Write this row before the checkpoint. Otherwise a crash in between would look like another drainer.
+        // Write this row before the checkpoint. Otherwise, after a crash between the two writes, the checkpoint would
+        // seem to come from another drainer.
         let sql = format!(
             "replace into {} (clusterID, slot, checkPoint, saved_at) values({}, {LAST_SAVED_SLOT}, {}, current_timestamp)",
             self.history_table,
@@ -229,16 +231,15 @@ impl CheckpointTable {
                 "update {table} set checkPoint = {new_text} where clusterID = {cluster} and checkPoint = {}",
                 literal::text(old_text)
             ),
-            // The row may exist with a NULL instead of a checkpoint. Only then replace it.
+            // If the row already exists, overwrite it only if its checkpoint is NULL.
             None => format!(
                 "insert into {table} values({cluster}, {new_text}) on duplicate key update checkPoint = ifnull(checkPoint, values(checkPoint))"
             ),
         };
         let connection = self.separate_connection.as_mut().unwrap_or(main);
         let changed_rows = connection.execute(&sql).await.map_err(Error::cannot("save the checkpoint"))?;
-        // The number of changed rows does not always tell whether the row is replaced: it is 0 if the sink repeated
-        // the statement after a lost connection, and servers count rows of an INSERT differently. So read the row
-        // again.
+        // The affected-row count is not conclusive. It is 0 if the statement was retried after a lost connection, and
+        // servers differ in what they report for an INSERT. So read the row back.
         if changed_rows != 1 || self.stored_text.is_none() {
             let stored_text = self.read_text(main).await?;
             if stored_text.as_ref() != Some(&json) {

@@ -21,7 +21,7 @@ pub(crate) fn update_mark_statement(marks: LoopbackMarks, id: usize) -> String {
     format!("update {table} set val=val+1 where id={id} and channel_id={channel} limit 1")
 }
 
-/// Creates the mark table, with so many rows for this channel.
+/// Creates the mark table, and inserts `rows` rows for this channel.
 pub(crate) async fn create_mark_table(
     connection: &mut Connection,
     marks: LoopbackMarks,

@@ -1,4 +1,5 @@
-//! Saves in two tables how far the rows of keyless tables (the *row progress*) and the DDLs (*intents*) are applied.
+//! Accesses the two tables that track work beyond the checkpoint: the *row progress* of keyless tables, and the
+//! *intents* of DDLs.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -66,8 +67,8 @@ impl SinkTables {
         *self.stored_progress.lock().unwrap_or_else(PoisonError::into_inner) = progress;
     }
 
-    /// Returns the statement that saves the row progress. Run it in the transaction of the row changes. If it changes
-    /// no row, the table does not have the last progress, because the server has lost transactions.
+    /// Returns the statement that saves the row progress. Run it in the transaction of the row changes. If the
+    /// statement matches no row, the server has lost transactions, including the last saved progress.
     pub(crate) fn save_progress_statement(&self, new: RowProgress) -> String {
         let old = *self.stored_progress.lock().unwrap_or_else(PoisonError::into_inner);
         if old != RowProgress::default() {
@@ -96,8 +97,8 @@ impl SinkTables {
         )
     }
 
-    /// Reads the row progress, and the checkpoint that was the last one when the progress was saved. If a transaction
-    /// is just saving it, waits for that transaction.
+    /// Reads the row progress, and the checkpoint that was current when the progress was saved. Waits for any
+    /// transaction that is saving the progress right now.
     pub(crate) async fn read_progress(
         &self,
         connection: &mut Connection,

@@ -4,8 +4,9 @@
 //! - `progress`: how many row changes after the checkpoint are applied in keyless tables
 //! - `ddl_intent`: the DDLs that were started after the checkpoint
 //!
-//! Each row of the last two tables also has the checkpoint that was the last one when the row was written. If the
-//! stored checkpoint is lower, somebody has set it back on purpose. Then the sink ignores these rows, with a warning.
+//! Each row of `progress` and `ddl_intent` also records the checkpoint that was current when the row was written. If
+//! the stored checkpoint is lower, somebody has rewound it on purpose. The sink then ignores the row, and logs a
+//! warning.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -37,7 +38,7 @@ pub(crate) struct SavedState {
     pub(crate) done_ddls: AppliedBefore,
     /// Another drainer may have applied events up to here. Zero: none.
     pub(crate) in_doubt_through: CommitTs,
-    /// Whether to delete intents with the next checkpoint.
+    /// Whether saving the next checkpoint should also delete the intents at or below it.
     may_have_obsolete_intents: bool,
 }
 
@@ -118,7 +119,7 @@ impl SavedState {
         self.checkpoint.map_or(0, |c| c.commit_ts.raw())
     }
 
-    /// Returns how far an earlier run applied a DDL. `None`: it did not begin.
+    /// Returns how far an earlier run applied a DDL. `None`: no earlier run started it.
     pub(crate) fn earlier_intent(&self, ddl: RecordId) -> Option<Intent> {
         self.intents.get(&ddl).copied()
     }
@@ -134,7 +135,7 @@ impl SavedState {
     }
 
     /// Saves the checkpoint. `equals_source`: the destination is TiDB, and has exactly the events up to `checkpoint`.
-    /// Then its current timestamp is sometimes saved, too: at this moment, it equals the source.
+    /// In that case, the destination's current timestamp is saved, too, at most once a minute.
     pub(crate) async fn save(
         &mut self,
         connection: &mut Connection,
@@ -193,8 +194,8 @@ impl SavedState {
     }
 }
 
-/// Reads the current timestamp of a TiDB destination. 0: the account may not read it. That does no harm, because
-/// nothing in TiDB Binlog needs the timestamp.
+/// Reads the current timestamp of a TiDB destination. Returns 0 if that fails, for example for lack of privileges. This
+/// is harmless, because nothing in TiDB Binlog needs the timestamp.
 async fn destination_timestamp(connection: &mut Connection) -> u64 {
     let rows = connection.fetch("SHOW MASTER STATUS").await;
     let position = rows.ok().and_then(|rows| {

@@ -89,8 +89,8 @@ impl StatementWriter<'_> {
         all_have_keys &= self.plan_puts(layout, &replaces, WriteMode::Replace, jobs)?;
         all_have_keys &= self.plan_puts(layout, &new_rows, WriteMode::Insert, jobs)?;
         if !all_have_keys {
-            // Without conflict keys, the scheduler does not know which rows must keep their order. So separate these
-            // groups by fences: earlier changes of the table, these deletes, these puts, later changes of the table.
+            // Without conflict keys, the scheduler cannot tell which rows must stay in order. So put fences between
+            // four groups: the table's earlier changes, these deletes, these puts, and the table's later changes.
             // Within a group, the order does not matter.
             let name = TableName::of(&layout.table);
             let fence = || (Job::Fence, Claim::Tables(vec![name.clone()]));
@@ -211,7 +211,7 @@ impl StatementWriter<'_> {
         Ok(Some((Job::Rows(statement), Claim::Rows(TableName::of(&layout.table), open.conflict_keys))))
     }
 
-    /// Writes the condition that finds a row by its key, or by all its values if it has none for the key.
+    /// Writes the condition that finds a row by its key, or by all its values if a key value is missing.
     fn row_condition(&self, layout: &Layout, row: &Row) -> String {
         if layout.has_key_values(row) {
             return statement::key_condition(layout, row);
@@ -244,8 +244,8 @@ impl StatementWriter<'_> {
                 let condition = self.row_condition(layout, before);
                 let update = format!("UPDATE {table} SET {assignments} WHERE {condition}");
                 if layout.has_key_values(before) {
-                    // If the sink repeats this update after a crash, a later change may have deleted the row or
-                    // changed its key. Then insert the row. The sink will repeat the later change, too.
+                    // If the sink repeats this update after a crash, a later change may have deleted the row or changed
+                    // its key. In that case, insert the row. The sink will repeat the later change, too.
                     (update, Some(upsert(after)), statement::delete_conflicting_rows(layout, before, after))
                 } else {
                     (update, None, None)

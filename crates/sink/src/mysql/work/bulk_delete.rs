@@ -1,8 +1,8 @@
 //! Deletes many rows of a keyless table in a few passes over the table, instead of one pass for each row.
 //!
 //! A condition finds all copies of a row, but often only some of them must be deleted. So the sink first counts the
-//! copies, in the same transaction. One DELETE then removes all rows of which no copy may stay. Each other row gets
-//! its own DELETE with a LIMIT.
+//! copies, in the same transaction. A single DELETE then removes the rows whose copies must all be deleted. Each
+//! remaining row gets its own DELETE with a LIMIT.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -25,7 +25,7 @@ use crate::sql::pattern::count_query;
 
 /// Maximum number of different rows in a [`BulkDelete`].
 const MAX_ROWS: usize = 256;
-/// Fewer rows get a DELETE each.
+/// Minimum number of rows for a bulk delete. Smaller groups use one DELETE per row.
 const MIN_ROWS: usize = 4;
 /// Maximum number of columns in a [`prefilter`].
 const MAX_PREFILTER_COLUMNS: usize = 3;
@@ -153,15 +153,15 @@ impl BulkDelete {
     }
 }
 
-/// Writes `` `a` IN (…) AND `b` IN (…) AND `` with the values of all rows, for the columns with the most different
-/// values. The server finds out quickly that most other rows of the table do not meet this, and skips the long
-/// condition after it.
+/// Writes `` `a` IN (…) AND `b` IN (…) AND `` from the values of `rows`, for the columns with the most distinct values.
+/// This cheap test rejects most other rows of the table, so the server rarely evaluates the long condition that
+/// follows.
 fn prefilter(layout: &Layout, rows: &[&CopyCount<'_>]) -> String {
-    // Servers compare other values differently in a list than with `=`.
+    // Allow only values for which servers evaluate IN exactly like `=`.
     let is_allowed = |value: &Value, column: &Column| match value {
         Value::Int(_) | Value::UInt(_) | Value::Decimal(_) | Value::Time { .. } => true,
         Value::Bytes(bytes) => bytes.len() <= 64,
-        // The server may have stored other characters than those of the literal.
+        // Exclude strings in which the server may have replaced characters when it stored them.
         Value::Text(bytes) => {
             bytes.len() <= 64
                 && std::str::from_utf8(bytes).is_ok_and(|text| lossy_text(text, column).is_none())

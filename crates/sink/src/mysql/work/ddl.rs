@@ -11,8 +11,8 @@ use crate::position::RecordId;
 use crate::sql::literal;
 use crate::{Error, ErrorLocation, NotApplied};
 
-/// A DDL to apply. If an earlier run has begun it, the statements that this run recorded as finished are skipped. The
-/// next one may be finished, too, without a record. Then the server returns an error which shows that.
+/// A DDL to apply. If an earlier run started it, the statements recorded as finished are skipped. The next statement
+/// may also have finished without being recorded. The server's error then reveals that.
 #[derive(Debug)]
 pub(crate) struct DdlRun {
     pub(crate) record: RecordId,
@@ -21,7 +21,7 @@ pub(crate) struct DdlRun {
     pub(crate) statements: Vec<DdlStatement>,
     /// The databases and tables that the DDL changes, as JSON for the intent row.
     pub(crate) scope: String,
-    /// How far an earlier run came. `None`: it did not begin.
+    /// How far an earlier run got. `None`: no earlier run started the DDL.
     pub(crate) earlier_intent: Option<Intent>,
     /// Another drainer may have applied the DDL, without an intent.
     pub(crate) in_doubt: bool,
@@ -40,7 +40,8 @@ impl DdlRun {
         if self.earlier_intent.is_none()
             && let Some(sink_tables) = sink_tables
         {
-            // After a crash, the intent means that all earlier rows of these tables are applied. So check that first.
+            // After a crash, the intent means that all earlier rows of these tables are applied. So first check that
+            // the server has lost no commits.
             connection.check_commits().await.map_err(Error::cannot("record the DDL"))?;
             sink_tables.save_intent(connection, intent, self.job_id, &self.query, &self.scope).await?;
         }
@@ -152,7 +153,8 @@ async fn read_primary_key(
 pub(crate) const MULTIPLE_PRIMARY_KEYS: u32 = 1068;
 /// Error codes: the statement creates something that exists, or drops something that does not.
 pub(crate) const ALREADY_DONE: [u32; 9] = [1007, 1008, 1050, 1051, 1060, 1061, 1068, 1091, 1831];
-/// Error codes: the statement changes something that does not exist. If it may have run before, it is already done.
+/// Error codes: the statement changes something that does not exist. If the statement may have run before, the sink
+/// treats it as already done.
 pub(crate) const MISSING_OBJECT: [u32; 4] = [1049, 1054, 1146, 1176];
 
 /// Error code: the server does not know the time zone.

@@ -117,7 +117,8 @@ impl Pipeline {
         }
     }
 
-    /// Waits until `ticket` is done, or no job runs after an error, which [`Pipeline::wait_for_progress`] returns.
+    /// Waits until `ticket` is done, or until all running jobs have ended after an error.
+    /// [`Pipeline::wait_for_progress`] reports the error.
     pub(crate) async fn wait_for(&self, ticket: u64) {
         loop {
             let job_finished = self.shared.job_finished.notified();

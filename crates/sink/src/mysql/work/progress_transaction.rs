@@ -1,7 +1,7 @@
 //! Plans and runs transactions that change rows and save the row progress.
 //!
-//! They are needed for keyless tables, where a change must not be applied twice. With `keep_transactions_whole`, they
-//! contain the changes of all tables.
+//! These transactions are needed for keyless tables, where a change must not be applied twice. With
+//! `keep_transactions_whole`, they contain the changes of all tables.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -25,14 +25,15 @@ use crate::position::RowProgress;
 use crate::sql::layout::Layout;
 use crate::{Error, ErrorLocation, NotApplied};
 
-/// Maximum number of changes of keyless tables in one transaction, without `keep_transactions_whole` and
-/// `late_rows`. If the same rows change often, larger transactions search the destination's tables less often.
+/// Maximum number of changes of keyless tables in one transaction. Does not apply with `keep_transactions_whole` or
+/// `late_rows`. Larger transactions need fewer table scans when the same rows change repeatedly.
 pub(crate) const MAX_KEYLESS_CHANGES: usize = 4000;
 
 /// A step of a [`ProgressTransaction`].
 #[derive(Debug)]
 pub(crate) enum TxnPart {
-    /// Any statement. `expected_rows`: what it does, and how many rows it must change. `None`: any number.
+    /// Any statement. `expected_rows` holds the verb for error messages, and the number of rows that the statement must
+    /// change. `None`: the count is not checked.
     Sql {
         sql: Arc<String>,
         location: ErrorLocation,
@@ -88,7 +89,8 @@ impl ProgressTransaction {
             };
             if commit_sent && let Some(after) = self.progress_after {
                 match sink_tables {
-                    // The COMMIT may still be running on the server. Then this waits for it, because of the row lock.
+                    // The COMMIT may still be running on the server. If so, `read_progress` blocks on the row lock
+                    // until it ends.
                     Some(sink_tables) if sink_tables.read_progress(connection).await?.0 >= after => {
                         self.record_progress(Some(sink_tables));
                         return Ok(());
@@ -187,14 +189,14 @@ impl TxnPart {
 /// Plans the changes of keyless tables.
 ///
 /// # Errors
-/// If the server does not accept the statement for one row, because it is too long.
+/// If the statement for a single row exceeds `max_allowed_packet`.
 pub(crate) fn plan_parts(chunk: &[OrderedChange<'_>], limits: Limits) -> Result<Vec<TxnPart>, Error> {
     let (in_doubt, certain) =
         chunk.split_at(chunk.partition_point(|row| row.commit_ts <= limits.in_doubt_through));
     // Another drainer may have applied some of these changes. Apply them one by one, to find out which.
     let mut parts = plan_one_by_one(in_doubt, limits, true);
-    // Net changes consist of DELETEs and INSERTs, also for an update. That would lose the values of columns that only
-    // the destination has. So apply the changes of a table with such columns one by one, if it has updates.
+    // Net changes turn an update into a DELETE and an INSERT, which would lose the values of destination-only columns.
+    // So if a table has both such columns and updates, apply its changes one by one.
     let is_unsafe_update = |row: &&OrderedChange<'_>| {
         row.layout.has_extra_columns && matches!(row.kind, ChangeKind::Update { .. })
     };
@@ -219,7 +221,7 @@ pub(crate) fn plan_parts(chunk: &[OrderedChange<'_>], limits: Limits) -> Result<
 #[derive(Default)]
 struct PartsBuilder {
     parts: Vec<TxnPart>,
-    /// The next row may become a part of it.
+    /// The unfinished INSERT, to which the next row may be appended.
     open_insert: Option<OpenInsert>,
 }
 

@@ -25,7 +25,8 @@ pub(crate) struct RowStatement {
     pub(crate) on_duplicate: OnDuplicate,
 }
 
-/// What to do if an INSERT conflicts with an existing row: the same one from before a crash, or an older state.
+/// What to do if an INSERT conflicts with an existing row. That row was either written before a crash, or is an
+/// outdated image.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum OnDuplicate {
     /// Return the error.
@@ -41,10 +42,10 @@ pub(crate) enum OnDuplicate {
 pub(crate) struct SingleRowStatement {
     pub(crate) sql: Arc<String>,
     pub(crate) location: ErrorLocation,
-    /// To run if `sql` changed no row.
+    /// The fallback statement if `sql` matched no row.
     pub(crate) if_no_row_changed: Option<Arc<String>>,
-    /// To run if `sql` conflicts with other rows in a unique key, before `sql` runs again. The conflicting rows are
-    /// later states from before a crash, and the sink will apply their changes again.
+    /// Runs if `sql` fails with a duplicate key, before `sql` is retried. The conflicting rows are newer images written
+    /// before a crash. Deleting them is safe, because the sink will apply their changes again.
     pub(crate) delete_conflicting_rows: Option<Arc<String>>,
 }
 
@@ -57,7 +58,7 @@ pub(crate) enum RowError {
 }
 
 impl RowError {
-    /// Returns a closure that makes [`RowError::Sql`] of the cause.
+    /// Returns a closure that wraps the cause in [`RowError::Sql`].
     pub(crate) fn sql(location: &ErrorLocation, sql: &str) -> impl FnOnce(sqlx::Error) -> Self {
         move |source| RowError::Sql { location: location.clone(), sql: sql.to_owned(), source }
     }
@@ -140,7 +141,7 @@ impl SingleRowStatement {
 
 /// Checks that the server accepts a statement of this length.
 pub(crate) fn check_length(sql: &str, location: &ErrorLocation, limit: usize) -> Result<(), Error> {
-    // The packet has one more byte for the command. REPLACE is longer than INSERT.
+    // Leave room for the packet's command byte, and for rewriting INSERT as REPLACE.
     let bytes = sql.len() + 8;
     if bytes > limit {
         return Err(Error::RowTooLarge { location: location.clone(), bytes, limit });
