@@ -1,4 +1,4 @@
-//! CSV: a line for each column of a changed row, so that tables with different columns fit into one file.
+//! CSV: one line per column of a changed row, so that tables with different columns can share one file.
 
 use std::io::{self, Write};
 
@@ -54,7 +54,7 @@ fn of(value: &Value, column: &Column) -> String {
     }
 }
 
-/// A text as a field of CSV, in quotes if it needs them.
+/// Returns `text` as a CSV field, quoted if necessary.
 pub fn field(text: &str) -> String {
     if text.contains([',', '"', '\n', '\r']) {
         return format!("\"{}\"", text.replace('"', "\"\""));

@@ -55,7 +55,7 @@ pub enum Format {
 }
 
 impl Format {
-    /// The text before the first event.
+    /// Returns the header to write before the first event.
     pub fn header(self) -> &'static str {
         match self {
             Format::Csv => csv::HEADER,
@@ -63,10 +63,11 @@ impl Format {
         }
     }
 
-    /// Writes an event. Skips early index drops: these are DDLs that the catalog adds, and not records of the stream.
+    /// Writes an event. Skips early index drops, because the catalog synthesizes these DDLs: they are not in the
+    /// stream.
     ///
     /// # Errors
-    /// Those of `out`.
+    /// If writing to `out` fails.
     pub fn write(self, out: &mut dyn Write, event: &Event) -> io::Result<()> {
         if matches!(event, Event::Ddl(ddl) if ddl.early_index_drop) {
             return Ok(());

@@ -1,7 +1,7 @@
 //! Prints events as the original reparo (the Go version) does, byte for byte.
 //!
-//! Each DDL, each changed row and each of its columns has a line, except columns without a value (generated, hidden).
-//! TEXT and BLOB are printed as lists of their bytes, ENUM and SET as numbers.
+//! Prints one line per DDL, per changed row, and per column of that row. Omits generated and hidden columns, which have
+//! no value. TEXT and BLOB are printed as lists of bytes, ENUM and SET as numbers.
 
 use std::io::{self, Write};
 
@@ -62,7 +62,7 @@ fn write_value(out: &mut dyn Write, column: &Column, value: &Value) -> io::Resul
         Value::Float(number) => out.write_all(go_float(f64::from(*number)).as_bytes()),
         Value::Double(number) => out.write_all(go_float(*number).as_bytes()),
         Value::Int(number) | Value::Year(number) => write!(out, "{number}"),
-        // In binlog files, a column of numbers can also have a text: its default value.
+        // In binlog files, a numeric column can also hold a string: its default value.
         Value::Text(bytes) | Value::Bytes(bytes) if !is_shown_as_text(column.ty.tp) => {
             out.write_all(b"[")?;
             for (at, byte) in bytes.iter().enumerate() {
@@ -95,7 +95,8 @@ fn is_shown_as_text(tp: u8) -> bool {
     )
 }
 
-/// Prints a float as Go's `%v` does: with as few digits as possible, and an exponent below 1e-4 and from 1e6 on.
+/// Prints a float as Go's `%v` does: with the fewest digits possible. Uses an exponent if the magnitude is below 1e-4
+/// or at least 1e6.
 fn go_float(number: f64) -> String {
     if !number.is_finite() {
         return match number {

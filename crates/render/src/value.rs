@@ -12,8 +12,8 @@ pub fn hex(bytes: &[u8]) -> String {
     })
 }
 
-/// Writes a value as MySQL shows it, but BIT as a number and NULL as an empty text. ENUM and SET are numbers if their
-/// names are not known, as in binlog files.
+/// Formats a value as MySQL displays it, except that BIT is a number and NULL is an empty string. ENUM and SET are
+/// numbers if their labels are unknown, as in binlog files.
 pub(crate) fn shown(value: &Value, column: &Column) -> String {
     match value {
         Value::Bit(number) => number.to_string(),
@@ -31,7 +31,7 @@ pub(crate) fn images(change: &RowChange) -> (&'static str, Option<&Row>, Option<
     }
 }
 
-/// Numbers the row changes of a transaction, from 1. The chunks of a large transaction continue the numbers.
+/// Numbers the row changes of a transaction, from 1. Numbering continues across the chunks of a large transaction.
 pub(crate) fn numbered(txn: &Transaction) -> impl Iterator<Item = (u64, &RowChange)> {
     (txn.chunk.before + 1..).zip(&txn.changes)
 }
