@@ -1,8 +1,8 @@
 //! Limits the memory for requests that are not stored yet: if the disk stalls, clients wait and memory does not grow.
 //!
-//! A large request reserves memory for its whole length before it is read. It may take half of what is free, so that some is left for others. One request
-//! at a time may take more than that, so even the largest ones are accepted. When several clients wait, the one that uses and wants the least is served
-//! first.
+//! A large request reserves memory for its whole length before it is read. It may take up to half of the free memory,
+//! so that some is left for others. One request at a time may exceed that limit, so even the largest requests are
+//! accepted. Among waiting clients, the one with the fewest reserved and requested bytes is served first.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ struct Waiter {
     reply: oneshot::Sender<RequestPermit>,
 }
 
-/// The client of a connection. Contains the number of bytes that its requests have reserved or wait for.
+/// The total bytes that the requests of one connection have reserved or are waiting for.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Client(Arc<AtomicU64>);
 
@@ -83,7 +83,7 @@ impl Budget {
         state.reserved + state.oversize
     }
 
-    /// Waits until `client` may keep `bytes` more in memory. None: the pump stops.
+    /// Waits until `bytes` can be reserved for `client`. Returns `None` if the pump is stopping.
     pub(crate) async fn reserve(&self, client: &Client, bytes: u64) -> Option<RequestPermit> {
         let (reply, permit) = oneshot::channel();
         self.state.lock().waiting.push_back(Waiter { demand: Demand::new(client, bytes), reply });
@@ -94,7 +94,8 @@ impl Budget {
     /// Gives permits to waiting requests, as long as there is memory.
     fn grant_waiting(&self) {
         while let Some((reply, permit)) = self.grant_next() {
-            // If the request no longer waits, this drops the permit. That needs the lock, so it must not be held here.
+            // If the request was cancelled, `send` drops the permit. Dropping locks `state`, so do not hold the lock
+            // here.
             let _ = reply.send(permit);
         }
     }

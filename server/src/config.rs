@@ -1,4 +1,4 @@
-//! The pump's settings: as the user writes them, and after the check.
+//! The pump's settings, in raw form (`Config`) and in validated form (`Settings`).
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -36,7 +36,7 @@ pub struct StorageConfig {
     /// Log writes that take longer than this, in seconds. Default: 1.
     #[serde(rename = "slow_write_threshold")]
     pub slow_write_threshold: f64,
-    /// Refuse prewrites while less disk space is free. Default: 10 GiB. 0: never.
+    /// Refuse prewrites while the free disk space is at or below this size. Default: 10 GiB. 0: never.
     pub stop_write_at_available_space: ByteSize,
     /// Build an index of the binlogs in the background, so that commands find single rows and tables fast. Default: true.
     pub index: bool,
@@ -80,8 +80,8 @@ pub struct Config {
     /// How long to keep binlogs: a number of days, or a duration.
     #[serde(deserialize_with = "text_or_number")]
     pub gc: String,
-    /// How long to keep binlogs that a drainer has not read: a number of days, or a duration. Empty: twice `gc`. `0`: until it has read
-    /// them.
+    /// How long to keep binlogs that a drainer has not read: a number of days, or a duration. Empty: twice `gc`. `0`:
+    /// no limit.
     #[serde(deserialize_with = "text_or_number")]
     pub gc_hard_cap: String,
     /// How to answer a drainer that asks for purged binlogs.
@@ -89,7 +89,8 @@ pub struct Config {
     /// How long a closing pump waits for drainers, as a duration. `0`: no limit.
     #[serde(deserialize_with = "text_or_number")]
     pub drain_timeout: String,
-    /// The commit_ts up to which the binlogs of another pump with this name may be lost. Empty: no loss is accepted.
+    /// Accept the loss of the binlogs, up to this commit_ts, of an earlier pump with the same name. Empty: no loss is
+    /// accepted.
     #[serde(deserialize_with = "text_or_number")]
     pub accept_loss: String,
     /// Threads that serve connections. 0: half of the processors.
@@ -172,12 +173,12 @@ pub(crate) struct Settings {
     pub(crate) data_dir: PathBuf,
     pub(crate) heartbeat_interval: Duration,
     pub(crate) retention: Retention,
-    /// How long GC keeps binlogs that a drainer has not read. None: until it has read them.
+    /// How long GC keeps binlogs that a drainer has not read. None: no limit.
     pub(crate) retention_limit: Option<Retention>,
     pub(crate) purged_pull: PurgedPull,
     /// How long a closing pump waits for drainers. None: no limit.
     pub(crate) drain_timeout: Option<Duration>,
-    /// The commit_ts up to which the binlogs of another pump with this name may be lost.
+    /// The operator accepts the loss of the binlogs, up to this commit_ts, of an earlier pump with the same name.
     pub(crate) accepted_loss: Option<CommitTs>,
     pub(crate) service_threads: usize,
     pub(crate) fake_binlog_interval: Duration,
@@ -195,7 +196,7 @@ pub(crate) struct Settings {
 }
 
 impl Config {
-    /// Checks every setting, as the start does.
+    /// Runs the same checks as pump startup.
     ///
     /// # Errors
     /// The first invalid setting.
@@ -207,7 +208,7 @@ impl Config {
     /// Checks every setting, and fills in defaults.
     ///
     /// # Errors
-    /// The first invalid setting, in the original's words if the original checks it, too.
+    /// The first invalid setting. If the original has the same check, the error text is the same.
     pub(crate) fn to_settings(&self) -> Result<Settings, Error> {
         let invalid = |text: String| Error::Config(text);
         let retention = parse_gc(&self.gc)?;
@@ -357,7 +358,7 @@ fn socket_path(socket: &str) -> Result<PathBuf, Error> {
     }
 }
 
-/// Reads a setting that may also be a number in the file.
+/// Deserializes a setting that the configuration file may give as a string or as an integer.
 fn text_or_number<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     #[derive(Deserialize)]
     #[serde(untagged)]

@@ -1,7 +1,8 @@
 //! Limits the number of client connections, so that the store can always open its files.
 //!
-//! Every process has a limit of open files, and each connection counts as one. A connection that has not sent a request yet is closed after a minute,
-//! or earlier if a new client needs its slot. A connection that has sent one stays.
+//! Every process has a limit of open files, and each connection counts as one. A connection that has not sent a request
+//! yet is closed after a minute, or earlier if a new client needs its slot. A connection that has sent a request keeps
+//! its slot.
 
 use std::collections::VecDeque;
 use std::future::pending;
@@ -13,9 +14,10 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
-/// Open files that are not client connections: RocksDB keeps up to 512, and this pump connects to PD, TiKV and drainers.
+/// File descriptors reserved for other uses: RocksDB keeps up to 512 files open, and this pump connects to PD, TiKV and
+/// drainers.
 const RESERVED_FILES: u64 = 768;
-/// More connections than a cluster needs. Each one takes some memory.
+/// A cap well above what a cluster needs, because each connection takes some memory.
 const MAX_CONNECTIONS: u64 = 16_384;
 /// How long a connection may stay without a request.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -125,7 +127,7 @@ impl ConnectionSlots {
 impl ConnectionSlot {
     /// Records that the connection has sent a request, so that it keeps its slot.
     pub(crate) fn record_request(&self) {
-        // Every request calls this, so write only once. A write would take the cache line from the other processors.
+        // Every request calls this. Write only once, because each write invalidates the cache line on other cores.
         if !self.has_sent_request() {
             self.has_sent_request.store(true, Ordering::Relaxed);
         }
@@ -135,7 +137,7 @@ impl ConnectionSlot {
         self.has_sent_request.load(Ordering::Relaxed)
     }
 
-    /// Returns when the connection must close because it has sent no request.
+    /// Completes when the connection must close for being idle. Stays pending if a request has arrived by then.
     pub(crate) async fn wait_to_close(&self) {
         let _ = timeout(self.idle_timeout, self.must_close.notified()).await;
         if self.has_sent_request() {

@@ -48,7 +48,7 @@ pub(crate) struct Context {
     pub(crate) counts: CallCounts,
     /// The memory budget for requests.
     pub(crate) budget: Budget,
-    /// The time of this pump's registration. 0 before it.
+    /// The time of this pump's registration. 0 until the pump has registered.
     pub(crate) registration_ts: AtomicU64,
     /// Cancelled when the pump stops. Streams and background tasks then end.
     pub(crate) stop: CancellationToken,
@@ -67,7 +67,8 @@ impl Context {
 
 pub(crate) type SharedContext = Arc<Context>;
 
-/// Tells readers up to which version the schema history is complete. Tells [`crate::schema_follower`], which extends the history, what readers wait for.
+/// Publishes the latest complete version of the schema history to readers. Also passes the readers' requests to
+/// [`crate::schema_follower`], which extends the history.
 #[derive(Debug)]
 pub(crate) struct SchemaNotifier {
     complete_version: watch::Sender<SchemaVersion>,
@@ -77,19 +78,19 @@ pub(crate) struct SchemaNotifier {
 }
 
 impl SchemaNotifier {
-    /// Creates the notifier for the history that the store has now.
+    /// Creates a notifier that starts at the store's current schema version.
     pub(crate) fn new(store: &Store, clock: ClockHandle) -> Self {
         let complete_version = watch::Sender::new(store.schema_version());
         let job_requests = Arc::new(JobRequests::new(clock));
         SchemaNotifier { complete_version, poll_request: Notify::new(), job_requests }
     }
 
-    /// Tells readers that the store has a longer history now.
+    /// Publishes the store's current schema version to readers.
     pub(crate) fn notify_readers(&self, store: &Store) {
         self.complete_version.send_replace(store.schema_version());
     }
 
-    /// Returns a receiver that wakes whenever the history becomes longer.
+    /// Returns a receiver that wakes whenever a schema version is published.
     pub(crate) fn subscribe(&self) -> watch::Receiver<SchemaVersion> {
         self.complete_version.subscribe()
     }
@@ -133,7 +134,7 @@ impl DiskSpace {
         self.available.store(available, Ordering::Relaxed);
     }
 
-    /// Returns how much space is free if the pump must refuse prewrites. None if there is enough.
+    /// Returns the shortage if the free space is at or below the limit, so that the pump must refuse prewrites.
     pub(crate) fn shortage(&self) -> Option<DiskShortage> {
         let shortage = DiskShortage { available: self.available.load(Ordering::Relaxed), limit: self.limit };
         (shortage.available <= self.limit && self.limit > 0).then_some(shortage)
@@ -148,7 +149,7 @@ pub(crate) struct DiskShortage {
 }
 
 impl fmt::Display for DiskShortage {
-    /// Formats the shortage in the words of TiDB Binlog's Go version.
+    /// Uses the same error text as the Go version of TiDB Binlog.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let DiskShortage { available, limit } = self;
         write!(f, "no available space, available: {available}, StopWriteAtAvailableSpace: {limit}")

@@ -81,8 +81,9 @@ impl DataDir {
         &self.path
     }
 
-    /// Returns the node's name. The first start takes the configured name, or `HOSTNAME:PORT`, and writes it to `.node`. Later starts read it there, so
-    /// that a change of the settings does not create a second node by accident.
+    /// Returns the node's name. The first start takes the configured name, or `HOSTNAME:PORT`, and writes it to
+    /// `.node`. Later starts read the name from `.node`, so that changed settings do not create a second node by
+    /// accident.
     pub(crate) fn node_id(&self, configured: Option<&NodeId>, addr: &HostPort) -> Result<NodeId, Error> {
         let path = self.path.join(".node");
         match fs::read_to_string(&path) {
@@ -112,8 +113,8 @@ impl DataDir {
     }
 }
 
-/// Locks the index of the original, if there is one. An original that runs here holds this lock. We cannot look at its `.lock` instead, because Go's
-/// garbage collector releases that lock two minutes after the start.
+/// Locks the original's key-value store, if it exists. A running original holds this lock. Its `.lock` file is not a
+/// reliable sign, because Go's garbage collector releases that lock two minutes after startup.
 fn lock_original(data_dir: &Path) -> Result<Option<File>, Error> {
     let path = data_dir.join("kv/LOCK");
     let file = match File::open(&path) {

@@ -14,23 +14,23 @@ use crate::timestamps;
 
 const CHECKPOINT_POLL_INTERVAL: Duration = Duration::from_secs(1);
 const TRANSACTION_POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// How often the log says what the pump waits for.
+/// How often the pump logs what it is waiting for.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
-/// How many transactions without an outcome the status and the log name.
+/// The maximum number of unresolved transactions listed in the status and in the log.
 const MAX_LISTED_TRANSACTIONS: usize = 10;
 
 /// What a closing pump waits for, as `/debug/drain` shows it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct DrainStatus {
-    /// The number of transactions whose outcome is not known yet, and the oldest of them.
+    /// The number of unresolved transactions. `oldest_start_ts` lists the oldest ones.
     pub(crate) open_transactions: usize,
     oldest_start_ts: Vec<u64>,
     /// The commit_ts up to which every drainer must have read. 0 until all transactions have an outcome.
     until: u64,
     /// The drainers that have not read up to `until`.
     pub(crate) drainers: Vec<LaggingDrainer>,
-    /// Why the drainers' checkpoints cannot be read. Empty: they can.
+    /// The error from reading the drainers' checkpoints. Empty if the read succeeded.
     error: String,
 }
 
@@ -55,7 +55,7 @@ pub(crate) enum DrainResult {
     TimedOut(DrainStatus),
 }
 
-/// Shares the status of the wait, and ends it early.
+/// Lets other tasks read the drain's status and abort the drain.
 #[derive(Debug, Default)]
 pub(crate) struct DrainControl {
     /// None while the pump is not closing.
@@ -64,7 +64,7 @@ pub(crate) struct DrainControl {
 }
 
 impl DrainControl {
-    /// Ends the wait. If it has not started yet, it will end at once.
+    /// Aborts the drain. If the drain has not started yet, it ends as soon as it starts.
     pub(crate) fn force(&self) {
         self.forced.cancel();
     }

@@ -36,7 +36,7 @@ pub enum Error {
         node: NodeId,
         /// The binlogs that would be lost.
         unread: String,
-        /// The last commit_ts that the other pump is known to hold.
+        /// The highest commit_ts that the other pump is known to have.
         through: CommitTs,
     },
     /// The store belongs to another cluster.
@@ -46,9 +46,9 @@ pub enum Error {
     WrongCluster {
         /// The data directory.
         dir: PathBuf,
-        /// The cluster in the store.
+        /// The cluster id recorded in the store.
         stored: ClusterId,
-        /// The cluster of the settings.
+        /// The id of the configured cluster.
         configured: ClusterId,
     },
     /// The pump cannot listen on its address.
@@ -59,7 +59,7 @@ pub enum Error {
         /// Why it failed.
         cause: std::io::Error,
     },
-    /// A call to PD, etcd or TiKV failed, or one to the embedded cluster.
+    /// A call to PD, etcd, TiKV or the embedded cluster failed.
     #[error("{action}: {cause}")]
     Cluster {
         /// The start of the message, such as `cannot list the pumps`.
@@ -92,7 +92,8 @@ pub enum Error {
 }
 
 impl Error {
-    /// Whether the start failed after the settings were accepted. The pump of TiDB Binlog's Go version then exits with 2 instead of 1.
+    /// Whether the pump failed to listen, to fetch its first timestamp or to register. For these errors, the Go version
+    /// of TiDB Binlog exits with 2 instead of 1.
     pub fn is_start_failure(&self) -> bool {
         matches!(
             self,

@@ -11,7 +11,7 @@ use crate::hold;
 use crate::metrics::as_gauge;
 use crate::run_time::RunTime;
 
-/// The first GC does not run right after the start, when the pump is busy, but soon enough for a pump that restarts every hour.
+/// The delay before the first GC. It avoids the busy time after startup, but a pump that restarts often still runs GC.
 const FIRST_RUN_AFTER: Duration = Duration::from_secs(90);
 const GC_INTERVAL: Duration = Duration::from_secs(3600);
 
@@ -20,15 +20,15 @@ const GC_INTERVAL: Duration = Duration::from_secs(3600);
 struct GcPlan {
     /// GC deletes the records at or below this commit_ts.
     target: CommitTs,
-    /// Drainers that have not read all of these records.
+    /// Drainers whose checkpoint is below `target`. They lose the records that they have not read.
     losing_drainers: Vec<NodeStatus>,
 }
 
 /// Decides up to which commit_ts GC deletes records.
 ///
-/// Records are deleted when they are older than the retention and every drainer has read them. Records that are older than the retention
-/// limit are deleted even if a drainer has not read them. Offline drainers do not count. Time in which this pump did not run makes no record
-/// older (see [`RunTime`]).
+/// Records are deleted when they are older than the retention and every drainer has read them. Records that are older
+/// than the retention limit are deleted even if a drainer has not read them. Offline drainers are ignored. The pump's
+/// downtime does not count toward a record's age (see [`RunTime`]).
 fn make_plan(
     watermark: CommitTs,
     run_time: &RunTime,
@@ -107,7 +107,7 @@ async fn delete_old_binlogs(context: &SharedContext) {
             "drainer's checkpoint is older than pump gc ts, some binlogs are purged; take it offline if it is gone for good"
         );
     }
-    // GC records a gap above this commit_ts.
+    // If GC purges unread records, it records a gap that starts at the lowest checkpoint.
     let lowest_checkpoint = plan.losing_drainers.iter().map(checkpoint).min();
     let (store, target) = (context.store.clone(), plan.target);
     let delete = move || {
@@ -117,7 +117,7 @@ async fn delete_old_binlogs(context: &SharedContext) {
             None => store.gc(target)?,
         };
         let deleted = records_before.saturating_sub(estimated_records(&store));
-        // Schema versions are needed by every record that is kept, and by every unresolved prewrite.
+        // Keep the schema versions that the remaining records and the unresolved prewrites need.
         let oldest = store.oldest_unresolved().map_or(CommitTs::MAX, |start_ts| start_ts.ts().into());
         let entries = schema::gc_history(&store, schema_safe_point(safe_point.min(oldest)))?;
         Ok::<_, binlog_storage::Error>((safe_point, deleted, entries))
@@ -137,8 +137,8 @@ async fn delete_old_binlogs(context: &SharedContext) {
 
 /// Returns the position up to which GC may delete old schema versions, if `oldest` is the oldest position that is still needed.
 ///
-/// That is a day before `oldest`, because rows may be written under an older schema version, and because readers ask for the schema history
-/// from an hour before their start.
+/// The result is one day before `oldest`. Rows may be written under an older schema version, and readers request the
+/// schema history from one hour before their start position.
 fn schema_safe_point(oldest: CommitTs) -> CommitTs {
     const MARGIN_MILLIS: u64 = 24 * 3_600_000;
     CommitTs::from(oldest.ts().minus_millis(MARGIN_MILLIS))

@@ -1,4 +1,5 @@
-//! Reads from the registry whether an operator holds the binlogs of all pumps, and shows it in the log and in the metrics.
+//! Reads the hold from the registry, and reports it in the log and the metrics. A hold is an operator's order that
+//! suspends GC on all pumps.
 
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ use binlog_types::{Ts, utc};
 
 use crate::context::SharedContext;
 
-/// How soon the log and the metrics show a new hold. GC does not depend on it.
+/// How often the log and the metrics are updated. GC reads the hold itself before each run.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Reads the hold every minute, until the pump stops.

@@ -12,7 +12,7 @@ use crate::context::SharedContext;
 /// How long to wait for new binlogs.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(60);
-/// The lowest priority of a thread. So the indexer gets only the processor time that nobody else needs.
+/// The highest nice value, so that the indexer uses only spare CPU time.
 const LOWEST_PRIORITY: i32 = 19;
 
 /// Runs until the pump stops.
@@ -22,7 +22,7 @@ pub(crate) async fn run(context: SharedContext) {
     // If this task is aborted, the thread has to stop, too.
     let stop = context.stop.child_token();
     let _stop_guard = stop.clone().drop_guard();
-    // A thread of its own, because the priority belongs to the thread.
+    // Use a dedicated thread, because the nice value applies to the whole thread.
     let thread = std::thread::Builder::new().name("indexer".to_owned()).spawn(move || {
         build_index(&context, &runtime, &stop);
         drop(ended);
@@ -38,7 +38,7 @@ pub(crate) async fn run(context: SharedContext) {
     }
 }
 
-/// Whether the pump refuses prewrites because the disk is nearly full. The index must not take the rest.
+/// Whether the pump refuses prewrites because the disk is nearly full. The index must not use the remaining space.
 fn has_full_disk(context: &SharedContext) -> bool {
     if let Ok(space) = context.settings.space_probe.measure(&context.settings.data_dir) {
         context.disk.record(space.available);

@@ -1,4 +1,5 @@
-//! Records the names of the cluster's other pumps in the store. So a program that reads only this store can warn that it lacks their binlogs.
+//! Records the names of the cluster's other pumps in the store. A program that reads only this store can then warn that
+//! the binlogs of those pumps are missing.
 
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use crate::context::SharedContext;
 use crate::error::Error;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
-/// After so many polls, the store gets the time again at which each pump was last seen.
+/// The number of polls between two updates of the last-seen times in the store.
 const RENEW_EVERY: u32 = 30;
 
 /// Reads the registry every 10 seconds until the pump stops.

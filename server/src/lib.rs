@@ -5,13 +5,13 @@
 //! drainer ◄──PullBinlogs, Scan── grpc ◄─────────────────── storage
 //! ```
 //!
-//! The storage engine is synchronous and has its own threads. This crate adds the network protocols (`grpc`, `http`), the pump's state and
-//! its entry in the registry (`registrar`), and the background tasks (`timestamps`, `gc`, `schema_follower`, `resolver`). `run` starts and stops
-//! all parts, and has all steps in order.
+//! The storage engine is synchronous and has its own threads. This crate adds the network protocols (`grpc`, `http`),
+//! the pump's state and its entry in the registry (`registrar`), and the background tasks (`timestamps`, `gc`,
+//! `schema_follower`, `resolver`). `run` starts and stops all parts; read it for the order of the steps.
 //!
 //! **Invariant:** a write is acknowledged only after the store has synced it.
 //!
-//! **Invariant:** no stream goes beyond the store's watermark: up to there, no binlog can still arrive.
+//! **Invariant:** no stream goes beyond the store's watermark. No new binlog can arrive at or below the watermark.
 
 mod budget;
 mod config;

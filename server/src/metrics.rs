@@ -36,7 +36,8 @@ pub(crate) struct Metrics {
     pub(crate) runtime: RuntimeMetrics,
 }
 
-/// Metrics of the batches that the store writes and syncs. The original has three steps, each with a duration. Here all three are the same.
+/// Metrics of the batches that the store writes and syncs. The original times three separate steps. We have only one
+/// step, and report its duration under all three labels.
 #[derive(Clone, Debug)]
 struct BatchHistograms {
     size: Histogram,
@@ -108,7 +109,8 @@ impl Metrics {
             rpc_duration,
             registry,
         };
-        // Only the original has a slow chaser, but its dashboards need these metrics, with the wrong "drainer" in the second name.
+        // We have no slow chaser, but the original's dashboards expect these metrics. The "drainer" in the second name
+        // is the original's mistake.
         let chaser_steps = IntCounterVec::new(
             Opts::new(
                 "binlog_pump_storage_slow_chaser_count",
@@ -159,7 +161,7 @@ impl Metrics {
         })
     }
 
-    /// Adds the store's own metrics and the memory of requests. Each scrape reads them.
+    /// Registers the store's own metrics and the memory used by requests. They are collected at each scrape.
     pub(crate) fn register_store(&self, store: Store, budget: Budget) -> Result<(), prometheus::Error> {
         let max_commit_ts = self.max_commit_ts.clone();
         self.registry.register(Box::new(StoreMetrics { store, budget, max_commit_ts }))

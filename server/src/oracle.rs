@@ -17,11 +17,11 @@ use tokio_util::sync::CancellationToken;
 
 use crate::context::SharedContext;
 
-/// By how much the ceiling is raised at a time.
+/// How far the ceiling is set ahead of the last timestamp when it is raised.
 const CEILING_STEP_MS: u64 = 3_000;
 /// How often a pump checks whether it has to take over the oracle.
 const TAKEOVER_INTERVAL: Duration = Duration::from_secs(1);
-/// How long a stopping pump waits for a timestamp from another program. It can stop without one.
+/// How long a stopping pump waits for a timestamp from a remote oracle. The pump can stop without the timestamp.
 const STOP_TIME_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Provides timestamps to this process.
@@ -41,7 +41,7 @@ pub(crate) enum OracleError {
     /// The ceiling cannot be saved.
     #[error("cannot save the highest timestamp in the cluster directory: {0}")]
     SaveCeiling(binlog_cluster::Error),
-    /// The caller wants more timestamps than one millisecond has.
+    /// The caller asked for more than `MAX_TIMESTAMPS` timestamps.
     #[error("cannot give out {0} timestamps at once; the limit is {max}", max = MAX_TIMESTAMPS)]
     TooMany(u32),
     /// PD or the other pump did not answer.
@@ -52,11 +52,11 @@ pub(crate) enum OracleError {
     Stopped,
 }
 
-/// How many timestamps one call can get: half of those that one millisecond has.
+/// The maximum number of timestamps per call: half the range of the logical counter.
 const MAX_TIMESTAMPS: u32 = 1 << 17;
 
 impl TimeSource {
-    /// Fetches timestamps from `other_oracle`, until [`TimeSource::start_oracle`].
+    /// Creates a source that uses `other_oracle` until [`TimeSource::start_oracle`] is called.
     pub(crate) fn new(other_oracle: binlog_cluster::Oracle, stop: CancellationToken) -> Self {
         TimeSource { other_oracle, embedded: RwLock::new(None), stop }
     }
@@ -75,7 +75,7 @@ impl TimeSource {
         }
     }
 
-    /// Fetches the time at which the pump stops. None if that takes more than a second.
+    /// Fetches a timestamp during shutdown. Returns `None` on failure, or if a remote oracle takes over a second.
     pub(crate) async fn stop_time(&self) -> Option<Ts> {
         match self.embedded() {
             Some(oracle) => oracle.allocate(1).await.ok(),
@@ -129,7 +129,7 @@ pub(crate) async fn take_over_oracle(context: SharedContext, cluster: EmbeddedCl
 pub(crate) struct EmbeddedOracle {
     clock: ClockHandle,
     allocator: Mutex<Allocator>,
-    /// Only the task that holds `allocator` locks this, while it writes the ceiling.
+    /// Locked to read or raise the ceiling, and only by the task that holds `allocator`.
     oracle_lock: Arc<parking_lot::Mutex<OracleLock>>,
 }
 

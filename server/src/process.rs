@@ -26,7 +26,7 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
         Ok(runtime) => runtime,
         Err(cause) => return log_failure(&Error::System { action: "start the runtime's threads", cause }),
     };
-    // Catch signals before the start, so that a signal during the start stops the pump in order, too.
+    // Catch signals before the start, so that a signal during startup also causes a graceful shutdown.
     let signals = {
         let _entered = runtime.enter();
         match catch_signals() {

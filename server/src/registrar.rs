@@ -15,16 +15,18 @@ use crate::context::SharedContext;
 use crate::error::{Error, REGISTER_ACTION};
 use crate::{serve, takeover};
 
-/// How long a drainer may take to answer, with all attempts.
+/// The timeout for notifying one drainer, including retries.
 const NOTIFY_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_NOTIFY_ATTEMPTS: u32 = 3;
-/// Drainers read the registry at least this often. So a drainer that could not be notified knows this pump after that time.
+/// Drainers read the registry at least this often. After this time, even a drainer that missed the notification has
+/// discovered this pump.
 const DRAINERS_POLL_INTERVAL: Duration = Duration::from_secs(12);
-/// After another pump has overwritten this pump's entry, this pump assumes for this long that the other one runs.
+/// How long another pump is assumed to be running after it has overwritten this pump's registry entry.
 const RIVAL_LIFETIME_MILLIS: u64 = 30_000;
 
-/// Registers the pump and brings it online. A new pump, or one that was offline, registers as `paused` first and notifies every drainer. So no drainer
-/// misses its first binlog. Any other pump is known to the drainers already.
+/// Registers the pump and brings it online. A new pump, or one that was offline, registers as `paused` first and
+/// notifies every drainer. This ensures that no drainer misses the pump's first binlog. In all other cases, the
+/// drainers already know the pump.
 ///
 /// # Errors
 /// When the registry cannot be written.
@@ -65,12 +67,13 @@ async fn write_registration(context: &SharedContext, ts: Ts) -> Result<(), Error
     Ok(())
 }
 
-/// Writes the pump's entry, with its state and its last complete position. Returns the entry that this replaces, if another pump wrote it.
+/// Writes the pump's state and watermark to the registry. Returns the previous entry if another pump wrote it.
 pub(crate) async fn publish(context: &SharedContext, now: Ts) -> Result<Option<NodeStatus>, Error> {
     context.node.publish(context.store.watermark(), now).await.map_err(Error::cluster(REGISTER_ACTION))
 }
 
-/// Holds the pump's name until the pump stops. A pump that has lost its name still serves: drainers need its binlogs.
+/// Renews the name lease until the pump stops. A pump that loses its name keeps serving, because drainers need its
+/// binlogs.
 pub(crate) async fn hold_name(context: SharedContext, mut lease: NameLease) {
     while let Err(error) = lease.hold(context.stop.cancelled()).await {
         tracing::error!(%error, "another process has taken this pump's name; this pump takes it back when it is free");
@@ -109,7 +112,7 @@ struct Rivals {
 impl Rivals {
     /// Warns the operator, and records a gap: this pump does not have the binlogs that TiDB sent to the other one.
     async fn report(&mut self, context: &SharedContext, rival: &NodeStatus, interval: Range) {
-        // Both pumps write the same entry, so this one does not see the other one's at every heartbeat.
+        // Both pumps overwrite the same entry, so not every heartbeat sees the rival.
         let recently_seen = self
             .last_seen
             .filter(|last_seen| interval.after.ts().minus_millis(RIVAL_LIFETIME_MILLIS) <= last_seen.ts());
@@ -160,8 +163,8 @@ async fn notify_drainers(context: &SharedContext) -> bool {
                 Ok(Err(error)) => error,
                 Err(_) => format!("no answer within {NOTIFY_TIMEOUT:?}"),
             };
-            // A pump of the Go version does not start then, so one dead drainer keeps new pumps from starting. This pump starts, because a running drainer
-            // finds it when it reads the registry again.
+            // The Go version refuses to start in this case, so one dead drainer blocks all new pumps. We start anyway,
+            // because a running drainer discovers this pump at its next registry poll.
             tracing::warn!(drainer = %drainer.node_id, host = drainer.host, error, "fail to notify drainer; if it is gone, set its state to paused or offline");
             false
         }

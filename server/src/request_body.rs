@@ -1,7 +1,8 @@
 //! Reads gRPC requests within the memory budget.
 //!
-//! Every message starts with its length. A message of 16 KiB or more needs a permit, and the client must send the first 16 KiB before it gets one. So a client
-//! cannot reserve memory by an announcement alone. While a request waits for its permit, HTTP/2 flow control stops the client. Smaller messages need no permit.
+//! Every message starts with its length. A message of 16 KiB or more needs a permit, and the client must send the first
+//! 16 KiB before it gets one. So a client cannot reserve memory just by sending a length prefix. While a request waits
+//! for its permit, HTTP/2 flow control stops the client. Smaller messages need no permit.
 
 use std::hint::black_box;
 use std::pin::Pin;
@@ -16,9 +17,9 @@ use tonic::Status;
 
 use crate::budget::{Budget, Client, RequestPermit};
 
-/// A compressed request may have this many bytes after decompression. That is enough: only drainers compress requests, and theirs are tiny.
+/// The maximum size of a request after decompression. Only drainers compress requests, and theirs are tiny.
 pub(crate) const MAX_DECOMPRESSED: usize = 16 << 20;
-/// No Deflate stream is compressed better than 1 : 1032.
+/// The highest compression ratio that Deflate can reach.
 const MAX_DEFLATE_RATIO: u64 = 1032;
 /// The size of a message's prefix: a flag and the length, big-endian.
 const PREFIX_BYTES: usize = 5;
@@ -26,9 +27,10 @@ const PREFIX_BYTES: usize = 5;
 const MIN_PERMIT_BYTES: usize = 16 << 10;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// How many checks in a row may find no new data. After one more, the request is refused if others wait for memory.
+/// A request is refused after more than this many consecutive checks without new data, if others wait for memory.
 const MAX_CHECKS_WITHOUT_DATA: u32 = 2;
-/// How many checks an incomplete request may take. After one more, it is refused if others wait for memory. TiDB gives up after 15 s.
+/// A request that is still incomplete after more than this many checks is refused, if others wait for memory. TiDB
+/// gives up after 15 s.
 const MAX_CHECKS: u32 = 10;
 
 type Error = Box<dyn std::error::Error + Send + Sync>;

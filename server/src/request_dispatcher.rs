@@ -1,6 +1,6 @@
 //! Sends each request to the service that answers it: gRPC requests by the first part of the path, all others to the HTTP endpoints.
 //!
-//! Every request of every TiDB session comes through here, so there is no general router.
+//! This is on the hot path of every TiDB write, so it avoids a general-purpose router.
 
 use std::convert::Infallible;
 use std::pin::Pin;

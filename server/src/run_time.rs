@@ -1,8 +1,9 @@
 //! Measures the age of binlogs for GC. Only time in which this pump runs counts.
 //!
-//! The clocks of the oracle and of this machine can jump ahead together, even by weeks. All binlogs would suddenly look old. The monotonic clock does not
-//! jump. So if the oracle's time advances by more than this pump has run, the difference does not count as age. Time in which the pump was stopped does not
-//! count, either: no new binlogs came, so none had to make room.
+//! The clocks of the oracle and of this machine can jump ahead together, even by weeks. All binlogs would suddenly look
+//! old. The monotonic clock does not jump. So if the oracle's time advances faster than the monotonic clock, the excess
+//! does not count as age. The pump's downtime does not count either: no new binlogs arrived, so no space had to be
+//! freed.
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use binlog_types::{CommitTs, Range, Ts};
 use crate::context::SharedContext;
 use crate::error::Error;
 
-/// The store's metadata entry with the skipped intervals.
+/// The metadata key under which the store keeps the skipped intervals.
 const SKIPPED_TIME_META: &str = "skipped-time";
 /// Shorter intervals are not skipped: clocks are never exactly equal, and pumps restart.
 const MIN_SKIPPED_MILLIS: u64 = 60_000;
@@ -27,7 +28,7 @@ pub(crate) struct RunTime {
 }
 
 impl RunTime {
-    /// Reads the skipped intervals from the store. Time since its last complete position does not count, because the pump did not run.
+    /// Reads the skipped intervals from the store. The time since the store's watermark is treated as downtime.
     pub(crate) fn open(store: &Store, now: Duration) -> Result<Self, binlog_storage::Error> {
         let watermark = store.watermark();
         let skipped = store.get_meta(SKIPPED_TIME_META)?.map_or_else(Vec::new, |bytes| decode_ranges(&bytes));
@@ -51,7 +52,7 @@ impl RunTime {
         })
     }
 
-    /// Returns the position that is older than `newest` by `age`, which counts only time in which this pump ran.
+    /// Returns the position that lies `age` before `newest`, not counting the skipped intervals.
     pub(crate) fn position_at_age(&self, newest: CommitTs, age: Duration) -> CommitTs {
         let mut remaining = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
         let mut position = newest.ts();

@@ -1,4 +1,4 @@
-//! Copies the schema history of a TiDB cluster into the store. The pump stores binlogs without waiting for that.
+//! Copies the schema history of a TiDB cluster into the store. This runs in the background and never delays writes.
 
 use std::time::Duration;
 
@@ -96,8 +96,9 @@ impl SchemaStorage for PumpSchemaStorage {
     }
 }
 
-/// Removes the entries that the store already has in another encoding. This happens if an object was read from TiKV before its job reached the
-/// history. An entry that contradicts the store stays in the list, and the store refuses it.
+/// Removes the entries that the store already has, possibly encoded differently. The encoding can differ if an object
+/// was read from TiKV before its job reached the history. An entry that contradicts the store stays in the list, and
+/// the store refuses it.
 fn without_known_entries(
     store: &Store,
     entries: Vec<SchemaEntry>,

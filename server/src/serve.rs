@@ -1,7 +1,7 @@
 //! Serves gRPC and HTTP on one port.
 //!
-//! Connections are distributed over several threads, each with a runtime of its own. So no other thread has to wake up for a single request. Only whole
-//! batches of writes go to the store's thread and back (see [`crate::store_writer`]).
+//! Connections are distributed over several threads, each with its own runtime, so a single request needs no
+//! cross-thread wake-up. Only whole batches of writes go to the store's thread and back (see [`crate::store_writer`]).
 
 use std::net::TcpStream as StdTcp;
 use std::os::unix::net::UnixStream as StdUnix;
@@ -28,19 +28,21 @@ use crate::error::Error;
 use crate::request_dispatcher::RequestDispatcher;
 use crate::store_writer::StoreWriter;
 
-/// How many bytes of a request a client may send before the pump reads them. Every request that waits for memory takes this much, so it is small. It still
-/// allows 128 MB/s with a round trip of a millisecond.
+/// The HTTP/2 flow-control window of one stream. It is small, because each request that waits for memory buffers this
+/// much. It still allows 128 MB/s at a round-trip time of 1 ms.
 const STREAM_WINDOW: u32 = 128 << 10;
-/// The same limit, for all requests of a connection together. As large as possible, so that waiting requests do not block others.
+/// The HTTP/2 flow-control window of one connection. As large as possible, so that waiting requests do not block
+/// others.
 const CONNECTION_WINDOW: u32 = (1 << 31) - 1;
 
-/// TCP keepalive finds clients that are gone without closing the connection: after 80 s, or when the system gives up sending them data. A client that only
-/// reads slowly stays connected. HTTP/2's own pings would do the same, but read the clock for every frame.
+/// TCP keepalive detects clients that vanish without closing the connection. Detection takes 80 s, or, with
+/// unacknowledged data, until the kernel stops retransmitting. A slow reader stays connected. HTTP/2 pings would also
+/// work, but they cost a clock read per frame.
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(60);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 const KEEPALIVE_PROBES: u32 = 4;
 
-/// How long the pump waits until a connection without a request has closed.
+/// How long the graceful shutdown of an idle connection may take.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// An accepted connection before its handshake.
@@ -263,7 +265,7 @@ async fn serve_connection(
 
 type HttpServer = auto::Builder<TokioExecutor>;
 
-/// Configures how connections speak HTTP/1 and HTTP/2.
+/// Returns the HTTP/1 and HTTP/2 settings for connections.
 fn http_server() -> HttpServer {
     let mut http = auto::Builder::new(TokioExecutor::new());
     http.http1().timer(TokioTimer::new());

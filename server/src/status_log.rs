@@ -10,7 +10,7 @@ const INTERVAL: Duration = Duration::from_secs(10);
 /// Runs until the pump stops.
 pub(crate) async fn run(context: SharedContext) {
     let mut reported_writes = 0;
-    // The metric counts only prewrites that are missing from now on.
+    // Take a baseline, so that the metric counts only new missing prewrites.
     let mut counted_missing = missing_prewrites(&context);
     loop {
         tokio::select! {

@@ -32,7 +32,7 @@ struct Requests {
     is_closed: bool,
 }
 
-/// The writes without a result, by their token. Tokens are reused, so a vector is enough.
+/// The writes that await their result, indexed by token. Tokens are reused, so the vector stays small.
 #[derive(Debug, Default)]
 struct PendingWrites {
     writes: Vec<Option<PendingWrite>>,
@@ -42,7 +42,8 @@ struct PendingWrites {
 #[derive(Debug)]
 struct PendingWrite {
     reply: oneshot::Sender<WriteResult>,
-    /// The permit for the write's memory. The store may still have the write when the client no longer waits.
+    /// The permit for the write's memory. Kept here, because the store may still hold the write after the client has
+    /// given up.
     _permit: Option<RequestPermit>,
 }
 
@@ -114,7 +115,8 @@ impl StoreWriter {
         receiver.await.map_err(|_| Closed)
     }
 
-    /// Passes on writes and results until `stop`. Then accepts no new writes, and waits for the results of those in the store.
+    /// Forwards writes and results until `stop` is cancelled. Then refuses new writes, and waits for the submitted
+    /// ones.
     pub(crate) async fn run(self, store: Store, stop: CancellationToken) {
         let callback: Arc<dyn WriteCallback> = Arc::clone(&self.state) as Arc<dyn WriteCallback>;
         let mut in_store = 0_usize;
@@ -151,7 +153,7 @@ impl StoreWriter {
         let mut requests = self.state.requests.lock();
         for (token, result) in results {
             if let Some(pending_write) = requests.pending.take(token) {
-                // The client may no longer wait. Its write is stored anyway.
+                // The client may have given up. Its write is stored anyway.
                 let _ = pending_write.reply.send(result);
             }
         }

@@ -1,4 +1,5 @@
-//! Gives the store fresh timestamps, so that its watermark (the last complete position) advances also while nothing commits.
+//! Gives the store fresh timestamps, so that its watermark (the last complete position) advances even while nothing
+//! commits.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,13 +10,14 @@ use tokio::sync::Notify;
 use crate::context::SharedContext;
 use crate::run_time;
 
-/// The longest time between two timestamps in an embedded cluster. There a timestamp costs little, and readers of several pumps wait for the slowest.
+/// The longest time between two timestamps in an embedded cluster. It is short, because local timestamps are cheap, and
+/// readers of several pumps wait for the slowest pump.
 const EMBEDDED_INTERVAL: Duration = Duration::from_millis(100);
 /// The shortest time between two timestamps. One timestamp covers all commits before it, so a busy pump needs few.
 const MIN_OFFER_INTERVAL: Duration = Duration::from_millis(2);
 
-/// Offers the store a fresh timestamp: at once, then whenever a commit is newer than the last timestamp, and at least once every interval. So the
-/// watermark moves, and readers see how far an idle pump is.
+/// Offers the store a fresh timestamp at startup, whenever a commit is newer than the last timestamp, and at least once
+/// per interval. This keeps the watermark advancing, so that an idle pump does not stall readers.
 pub(crate) async fn run(context: SharedContext) {
     let interval =
         if context.is_embedded { EMBEDDED_INTERVAL } else { context.settings.fake_binlog_interval };

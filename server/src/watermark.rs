@@ -1,4 +1,4 @@
-//! Lets async tasks wait until the store's watermark advances: the commit_ts up to which it is complete.
+//! Lets async tasks wait for the watermark to advance. The store is complete up to the watermark.
 
 use binlog_storage::{Store, WatermarkGuard};
 use binlog_types::CommitTs;

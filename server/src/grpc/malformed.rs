@@ -1,6 +1,7 @@
-//! Says why bytes are not a `binlog.Binlog`, in the words of the decoder in TiDB Binlog's Go version ("the original").
+//! Explains why bytes do not decode as a `binlog.Binlog`, with the same error texts as the Go version of TiDB Binlog
+//! ("the original").
 
-/// The fields of the message by number: their names in the original, and whether they are numbers.
+/// The message's fields, from field number 1: the name in the original, and whether the field is a varint.
 const FIELDS: [(&str, bool); 8] = [
     ("Tp", true),
     ("StartTs", true),

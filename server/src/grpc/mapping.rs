@@ -32,7 +32,7 @@ pub(super) struct OutcomeWrite {
 /// Why a request contains no valid binlog.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum InvalidBinlog {
-    /// Not a binlog at all. If the Go version of TiDB Binlog finds this error, too, the text is the same.
+    /// The payload does not decode as a binlog. If the Go version of TiDB Binlog also rejects it, we use its text.
     #[error("{0}")]
     Undecodable(String),
     /// A type that does not exist.
@@ -72,7 +72,7 @@ impl Request {
                 Ok(outcome(Write::Fake(CommitTs::new(commit as u64)), None))
             }
             BinlogType::Rollback => Ok(outcome(Write::Rollback(start_ts), None)),
-            // TiDB no longer sends the last two types. The store keeps them like commits.
+            // TiDB no longer sends `PreDdl` and `PostDdl`. They are stored as commits.
             BinlogType::Commit | BinlogType::PreDdl | BinlogType::PostDdl if commit > start => {
                 let extra = encode_extra(binlog.prewrite_key.as_deref());
                 let write =
@@ -88,8 +88,8 @@ fn outcome(write: Write, ddl_job: Option<JobId>) -> Request {
     Request::Outcome(OutcomeWrite { write, ddl_job })
 }
 
-/// From this size on, the store keeps a body as a slice of the request. Smaller bodies are copied, because a slice would keep the whole
-/// network buffer in memory.
+/// For requests of at least this size, the prewrite's body is a slice of the request. Smaller bodies are copied,
+/// because a slice would keep the whole network buffer in memory.
 const MIN_SLICED_BYTES: usize = 64 << 10;
 
 fn to_prewrite(binlog: &Binlog, start_ts: StartTs, request: &Bytes) -> Result<Prewrite, prost::DecodeError> {
@@ -104,7 +104,8 @@ fn to_prewrite(binlog: &Binlog, start_ts: StartTs, request: &Bytes) -> Result<Pr
     })
 }
 
-/// Returns the body as a slice of the request. This is possible if the body's fields are together at the end and in order, as TiDB's encoder writes them.
+/// Returns the body as a slice of the request. Returns `None` unless the body's fields are contiguous, in order and at
+/// the end of the request, as TiDB's encoder writes them.
 fn slice_of_request(body: &PrewriteBody, request: &Bytes) -> Option<Bytes> {
     let value = body.prewrite_value.as_ref()?;
     let without_value = PrewriteBody { prewrite_value: Some(Bytes::new()), ..body.clone() }.encode_to_vec();

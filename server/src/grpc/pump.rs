@@ -1,4 +1,4 @@
-//! The service `binlog.Pump`, which TiDB calls, and drainers of TiDB Binlog's Go version.
+//! The `binlog.Pump` service. Its clients are TiDB and the drainers of TiDB Binlog's Go version.
 
 use std::pin::Pin;
 use std::sync::atomic::Ordering;
@@ -24,13 +24,13 @@ use crate::store_writer::StoreWriter;
 /// How long a rollback waits for TiKV's confirmation. TiDB waits 15 s for the answer.
 const ROLLBACK_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a write may take when TiDB checks whether the pump works. TiDB waits 15 s for the answer.
+/// The timeout of the probe write for TiDB's health check. TiDB waits 15 s for the answer.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A stream of responses.
 pub(super) type Responses<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
-/// The service of one runtime. Cheap to clone.
+/// The `binlog.Pump` service. Each service thread has its own instance. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct PumpService {
     context: SharedContext,
@@ -105,7 +105,7 @@ impl PumpService {
         }
     }
 
-    /// Checks that the store can sync a write, because TiDB asks whether the pump works.
+    /// Answers TiDB's health check by testing that the store can sync a write.
     async fn check_disk(&self) -> Result<(), Status> {
         let written = timeout(PROBE_TIMEOUT, self.write(Write::Probe, None)).await;
         written.unwrap_or_else(|_| {

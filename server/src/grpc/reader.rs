@@ -10,7 +10,7 @@ use crate::context::SharedContext;
 /// Reads a range with a scan. Disk work runs on the blocking pool.
 #[derive(Debug)]
 pub(super) struct RangeReader<S = Scan> {
-    /// Reads the store. None while work runs, and after work was cancelled.
+    /// `None` while `run` has moved the scan to the blocking pool. Stays `None` if that call is cancelled.
     scan: Option<S>,
     /// The end of the range.
     pub(super) through: CommitTs,
@@ -60,7 +60,7 @@ impl From<Error> for ReadError {
 }
 
 impl RangeReader {
-    /// Starts to read `range`. Above the watermark, records may still arrive, so the range must end there.
+    /// Starts to read `range`. The range must end at or below the watermark, because later records may still arrive.
     pub(super) async fn open(store: &Store, range: Range) -> Result<Self, ReadError> {
         let store = store.clone();
         Self::open_with(range.through, move || store.scan(range)).await

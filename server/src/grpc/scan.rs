@@ -1,4 +1,5 @@
-//! Serves `Store/Scan`: streams the fragments of a range. If the client asks for a stream without end, new fragments follow as they arrive.
+//! Serves `Store/Scan`: streams the fragments of a range. An open-ended scan keeps sending new fragments as they
+//! arrive.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,15 +27,15 @@ pub(super) struct ScanStream {
     watermark: watch::Receiver<CommitTs>,
     /// The stream has sent all fragments up to here.
     complete_through: CommitTs,
-    /// The end of the range. None: follow the watermark without end.
+    /// The end of the range. None: the scan is open-ended and follows the watermark.
     through: Option<CommitTs>,
     /// How much longer the stream may wait until the watermark reaches `through`.
     remaining_wait: Duration,
     batch_bytes: usize,
     table_filter: Option<Arc<TableMatcher>>,
-    /// What the client looks for. The index tells which parts of the log cannot contain it.
+    /// The tables and rows that the client wants. The index uses this to skip parts of the log.
     selection: Option<Arc<Selection>>,
-    /// The ranges in which the client accepts missing binlogs (gaps), in order. Ranges that touch are joined.
+    /// The ranges in which the client accepts missing binlogs (gaps). Sorted, with adjacent ranges merged.
     accepted_gaps: Vec<Range>,
     /// Whether the stream skips the current transaction, because the client does not want its tables.
     skips_transaction: bool,

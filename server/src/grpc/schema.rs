@@ -15,7 +15,7 @@ use crate::context::SharedContext;
 
 const BATCH_BYTES: usize = 1 << 20;
 
-/// Waits until the history is long enough, then returns it in batches.
+/// Waits until the history contains the requested version and job, then returns the history in batches.
 pub(super) async fn read(
     context: &SharedContext,
     request: &wire::SchemaRequest,
@@ -25,7 +25,7 @@ pub(super) async fn read(
     let (after, needed_job) = (SchemaVersion(request.after_version), request.need_job);
     let start = ReaderStart { version: SchemaVersion(request.base_version), ts: request.base_ts };
     let (entries, complete) = reader::run_blocking(move || {
-        // Read the version first, so that everything up to it is in the entries.
+        // Read the version first, so that `entries` includes everything up to `complete`.
         let complete = store.schema_version();
         let mut entries = if start.is_none() {
             store.schema(after)?
@@ -45,7 +45,8 @@ pub(super) async fn read(
     to_responses(&entries, complete)
 }
 
-/// The position at which the client starts to read records. It needs no older versions, see `base_version` in `store.proto`.
+/// The position at which the client starts to read records. The client does not need schema versions that were
+/// superseded before this position. See `base_version` in `store.proto`.
 #[derive(Clone, Copy)]
 struct ReaderStart {
     version: SchemaVersion,
@@ -57,9 +58,9 @@ impl ReaderStart {
         self.version.0 <= 0 && self.ts == 0
     }
 
-    /// Says whether the entry is older than this position, and whether its object was dropped.
+    /// Classifies an entry by whether it precedes this position and, if so, whether it drops its object.
     fn relevance_of(self, entry: &SchemaEntry) -> SchemaRelevance {
-        // Send an entry that cannot be decoded. The client then reports its name.
+        // If an entry cannot be decoded, keep it, so that the reader gets an error that names the entry.
         let decoded = SchemaObject::decode(entry.value.clone()).ok();
         match decoded.filter(|object| precedes_start(object, self.version, CommitTs::new(self.ts))) {
             Some(object) if object.dropped => SchemaRelevance::NotNeeded,
@@ -69,7 +70,7 @@ impl ReaderStart {
     }
 }
 
-/// Deletes old schema objects that no record needs any more: of each object's versions from `ts` or earlier, all but the newest.
+/// Deletes obsolete schema versions. For each object, only the newest version at or before `ts` can still be needed.
 pub(crate) fn gc_history(store: &Store, ts: CommitTs) -> Result<usize, binlog_storage::Error> {
     let start = ReaderStart { version: SchemaVersion(0), ts: ts.raw() };
     store.gc_schema(|entry| start.relevance_of(entry), ObjectKind::Job as u8)
@@ -150,7 +151,7 @@ fn to_responses(entries: &[SchemaEntry], complete: SchemaVersion) -> Result<Vec<
             bytes = 0;
         }
     }
-    // An empty history needs a response, too, which contains its version.
+    // Always send at least one response, because the client needs `complete_version`.
     if bytes > 0 || responses.is_empty() {
         responses.push(response);
     }

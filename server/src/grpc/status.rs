@@ -11,13 +11,13 @@ use binlog_storage::Error;
 use binlog_types::{ClusterId, CommitTs, Gap, SchemaVersion, StartTs, StoreUuid};
 use tonic::{Code, Status};
 
-/// The request is for another cluster. In the original's words.
+/// The request is for another cluster. Uses the original's error text.
 pub(super) fn wrong_cluster(requested: u64, own_cluster: ClusterId, code: Code) -> Status {
     let text = format!("cluster ID are mismatch, {requested} vs {own_cluster}");
     typed_status(code, text, Kind::WrongCluster(WrongCluster { requested, own: own_cluster.0 }))
 }
 
-/// The pump does not accept prewrites in its current state. In the original's words.
+/// The pump does not accept prewrites in its current state. Uses the original's error text.
 pub(super) fn not_online(state: &'static str) -> Status {
     typed_status(
         Code::Unknown,
@@ -26,14 +26,14 @@ pub(super) fn not_online(state: &'static str) -> Status {
     )
 }
 
-/// The prewrite contains no key with which the pump could ask TiKV for the outcome.
+/// The prewrite has no primary key, so the pump cannot ask TiKV for the outcome.
 pub(super) fn without_key(start_ts: StartTs) -> Status {
     Status::unknown(format!(
         "the prewrite binlog of transaction {start_ts} has no prewrite_key: without it, the pump cannot ask TiKV for the outcome"
     ))
 }
 
-/// The client has read another store of this pump before.
+/// The pump's store has changed since the client last read from it.
 pub(super) fn wrong_store(requested: &[u8], own_store: StoreUuid) -> Status {
     let text = format!(
         "the pump has another store than before ({own_store}): its data directory was restored or replaced, so binlogs that were already read may be missing or different here"

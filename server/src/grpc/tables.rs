@@ -1,7 +1,8 @@
 //! Selects records by their tables, without decoding the rows.
 //!
-//! The first fragment of a record contains the ids of its tables. Their names come from the store's schema history. A record is also
-//! selected if its tables are not known: tables without a name, DDLs, and transactions with several fragments. Clients filter again by name.
+//! The first fragment of a record contains the ids of its tables. Their names come from the store's schema history. If
+//! a record's tables cannot be determined, the record is selected. This applies to tables with unknown names, DDLs, and
+//! transactions with several fragments. Clients filter again by name.
 
 use std::collections::HashMap;
 
@@ -13,7 +14,7 @@ use binlog_types::{Fragment, SchemaVersion};
 use parking_lot::Mutex;
 use prost::Message;
 
-/// Selects tables by name. Upper and lower case are equal.
+/// Selects tables by name, ignoring case.
 #[derive(Debug)]
 pub(super) struct TableMatcher {
     filter: TableFilter,
@@ -23,7 +24,7 @@ pub(super) struct TableMatcher {
 /// Whether a table is wanted, by its id.
 #[derive(Debug, Default)]
 struct CachedResults {
-    /// The version up to which the schema history was complete. A later version may rename a table.
+    /// The schema version for which the cache is valid. A later version may rename a table.
     schema_version: SchemaVersion,
     is_wanted: HashMap<i64, bool>,
 }
@@ -51,7 +52,7 @@ impl TableMatcher {
         if first_fragment.ddl || first_fragment.fake || !first_fragment.last {
             return Ok(true);
         }
-        // Select a record that cannot be decoded. The client reports it, because it knows the position.
+        // If a record cannot be decoded, select it, so that the client reports the error with the record's position.
         let Ok(body) = PrewriteBody::decode(first_fragment.payload.clone()) else { return Ok(true) };
         let Some(Ok(tables)) = body.prewrite_value.map(ChangedTables::decode) else { return Ok(true) };
         for table in tables.mutations {
@@ -65,7 +66,7 @@ impl TableMatcher {
     /// Whether the table is wanted under one of its names. A client may know the table by the name from before or after a DDL that renames it.
     fn wants_table(&self, store: &Store, id: i64, version: SchemaVersion) -> Result<bool, Error> {
         let known_version = store.schema_version();
-        // The history does not reach this version yet, which may rename the table.
+        // The history has not reached `version` yet, and the missing versions may rename the table.
         if known_version < version {
             return Ok(true);
         }

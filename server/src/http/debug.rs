@@ -74,7 +74,7 @@ pub(super) async fn trigger_gc(State(context): State<SharedContext>) -> Response
     text(if context.gc.request() { "trigger gc success\n" } else { "gc is working\n" })
 }
 
-/// Restores the message that TiDB sent. The flag says whether it contains the rows. Large transactions are returned without them.
+/// Reconstructs the message that TiDB sent. The returned flag is false if the rows were omitted because of their size.
 fn decode_record(record: LookupResult) -> Result<(Binlog, bool), String> {
     let add_body = |payload: Bytes, head: Binlog| {
         let body = PrewriteBody::decode(payload).map_err(|e| e.to_string())?;

@@ -14,7 +14,7 @@ use crate::context::SharedContext;
 
 const TEXT_TYPE: &str = "text/plain; charset=utf-8";
 
-/// Returns all endpoints. Anybody can call those for monitoring.
+/// Returns all endpoints. The monitoring endpoints need no authorization.
 pub(crate) fn router(context: SharedContext) -> Router {
     let guard = context.settings.http_guard.clone();
     let originals = Router::new()
@@ -35,7 +35,8 @@ pub(crate) fn router(context: SharedContext) -> Router {
         .with_state(context)
 }
 
-/// Answers a gRPC client with `Unimplemented`, so that it can try another protocol, and others with the original's text.
+/// Handles unknown paths. A gRPC client gets `Unimplemented`, so that it can fall back to another protocol. Other
+/// clients get the original's 404 text.
 async fn not_found(headers: HeaderMap) -> Response {
     let is_grpc = headers
         .get(header::CONTENT_TYPE)

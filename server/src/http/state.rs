@@ -1,5 +1,5 @@
-//! `PUT /state/{node}/{action}`, with which binlogctl pauses or closes the pump. `…/close?force=true` does not wait for drainers. It also ends a wait that
-//! has begun.
+//! `PUT /state/{node}/{action}`, with which binlogctl pauses or closes the pump. `…/close?force=true` does not wait for
+//! drainers. It also aborts a drain that is in progress.
 
 use axum::Extension;
 use axum::extract::{Path, Query, State};
@@ -35,7 +35,7 @@ pub(super) async fn apply(
     caller: Option<Extension<Caller>>,
     headers: HeaderMap,
 ) -> Response {
-    // No program of the Go version uses `force`, so it always needs the guard's permission.
+    // `force` always needs authorization. The Go version never sends it, so this breaks no existing client.
     if query.force
         && let Err(refused) =
             context.settings.http_guard.check(caller.map(|Extension(caller)| caller), &headers)
@@ -58,7 +58,7 @@ pub(super) async fn apply(
     }
 }
 
-/// Changes the node's state. [`crate::Pump::run_until`] then stops the pump, and the reply does not wait for that.
+/// Changes the node's state. [`crate::Pump::run_until`] then stops the pump. The HTTP reply does not wait for the stop.
 fn change_state(context: &SharedContext, node: &str, action: &str, force: bool) -> Result<(), String> {
     let own_id = context.node.id();
     if node != own_id.as_str() {

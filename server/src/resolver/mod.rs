@@ -4,7 +4,7 @@
 //!
 //! - The transaction is locked. TiKV rolls it back only if the lock has expired.
 //! - TiDB reported a rollback. TiKV confirms it, or shows that the transaction is still locked or has committed.
-//! - The transaction has not locked its primary key for so long that it never will. TiKV rolls it back.
+//! - The transaction is so old that it will never lock its primary key. TiKV rolls it back.
 //!
 //! While there are unresolved prewrites, a service safe point at PD keeps TiKV from deleting their outcome ([`service_safe_point`]). If GC deleted an
 //! outcome earlier, for example while this pump was down, nobody knows whether the transaction committed. The pump then stores a gap, never
@@ -35,12 +35,12 @@ use crate::context::SharedContext;
 use crate::store_writer::StoreWriter;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// How many unresolved prewrites each check looks at, the oldest first: readers get no later binlogs until these have an outcome.
+/// The maximum number of unresolved prewrites per check. The oldest come first, because they hold back the watermark.
 const MAX_UNRESOLVED: usize = 1000;
 /// How many queries to TiKV run at the same time.
 const MAX_QUERIES: usize = 64;
-/// How long [`Resolver::confirm_rollback`] waits before it asks again about a transaction that is still locked. TiDB usually removes the
-/// lock within milliseconds. Each further pause is twice as long.
+/// How long [`Resolver::confirm_rollback`] waits before it asks again about a transaction that is still locked. TiDB
+/// usually removes the lock within milliseconds. The pause doubles with each retry.
 const LOCK_PAUSE: Duration = Duration::from_millis(10);
 
 /// Finds outcomes and stores them. Cheap to clone.
@@ -101,7 +101,8 @@ impl Resolver {
 
     /// Asks TiKV to confirm a rollback that TiDB reports. TiDB also reports one when it does not know whether its commit succeeded.
     ///
-    /// Returns when the outcome is stored. Also returns if TiKV does not know the outcome. The task of [`run`] then asks again later.
+    /// Returns once the outcome is stored, or if TiKV cannot tell the outcome. In the second case, [`run`] retries
+    /// later.
     pub(crate) async fn confirm_rollback(&self, prewrite: &Unresolved) {
         let mut pause = LOCK_PAUSE;
         loop {
@@ -201,9 +202,10 @@ impl Resolver {
 
     /// Stores a commit that TiDB did not send to this pump.
     ///
-    /// If the watermark has already passed the commit_ts, the transaction committed through another pump: TiDB fetches a commit_ts only
-    /// after a pump has acknowledged the prewrite. So this pump asks the others. It stores a gap only if none of them has the transaction,
-    /// or if some have not answered when the prewrite is [`HOPELESS_AFTER`] old.
+    /// If the watermark has already passed the commit_ts, the transaction committed through another pump: TiDB fetches
+    /// a commit_ts only after a pump has acknowledged the prewrite. So this pump asks the other pumps. It stores a gap
+    /// only if none of them has the transaction, or if some still do not answer once the prewrite is older than
+    /// [`HOPELESS_AFTER`].
     async fn store_commit(&self, prewrite: &Unresolved, commit_ts: CommitTs) {
         let start_ts = prewrite.start_ts;
         let commit = Commit { start_ts, commit_ts, extra: Bytes::new() };

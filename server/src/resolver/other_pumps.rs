@@ -1,7 +1,8 @@
 //! Finds out whether another pump has a transaction whose prewrite arrived at this pump too late.
 //!
-//! If a prewrite is delayed, TiDB sends it to another pump and commits there. The delayed one may still arrive here, after readers have
-//! passed the commit_ts. This pump can no longer store it. But readers merge all pumps, and get the transaction from the other one.
+//! If a prewrite is delayed, TiDB sends it to another pump and commits there. The delayed prewrite may still arrive
+//! here after readers have passed the commit_ts. This pump can no longer serve the transaction, but readers merge all
+//! pumps and get it from the other pump.
 
 use std::time::Duration;
 
@@ -57,7 +58,7 @@ pub(super) async fn find_transaction(
         match result {
             Ok((pump, Ok(Ok(true)))) => return Location::In(pump),
             Ok((_, Ok(Ok(false)))) => {}
-            // An error ends the stream if the pump lacks the binlogs at this commit_ts.
+            // The stream fails if the pump lacks the binlogs at this commit_ts. Treat that as "not found".
             Ok((pump, Ok(Err(error)))) => {
                 tracing::info!(%pump, %error, "cannot read the transaction from another pump, so it counts as missing there")
             }

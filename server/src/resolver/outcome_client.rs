@@ -13,7 +13,8 @@ use super::schedule::OutcomeReply;
 
 /// How many rollbacks TiKV is asked to confirm at the same time.
 const MAX_ROLLBACK_QUERIES: usize = 64;
-/// TiKV keeps the outcome of a transaction for at least this time after its start: TiDB's GC spares the last ten minutes, twice as long.
+/// TiKV is certain to keep an outcome for this long after the transaction's start. This is half of TiDB's minimum GC
+/// lifetime of ten minutes.
 const MIN_OUTCOME_LIFETIME: Duration = Duration::from_secs(300);
 
 /// Asks TiKV and PD for outcomes. Cheap to clone.
@@ -40,8 +41,9 @@ impl OutcomeClient {
         Ok(read_versions(&info, start_ts))
     }
 
-    /// Asks TiKV for the transaction's status. TiKV then rolls back the transaction if its lock has expired, and with `rollback_if_not_exist` also if it has
-    /// neither a lock nor an outcome. PD must have given out `now` after the prewrite arrived.
+    /// Asks TiKV for the transaction's status. As a side effect, TiKV rolls back the transaction if its lock has
+    /// expired. With `rollback_if_not_exist`, TiKV also rolls back a transaction that has neither a lock nor an
+    /// outcome. `now` must have been fetched from PD after the prewrite arrived.
     pub(super) async fn query_status(
         &self,
         prewrite: &Unresolved,
@@ -87,7 +89,7 @@ impl OutcomeClient {
         })
     }
 
-    /// Returns the highest commit_ts that the transaction can have, if TiKV's GC may have deleted its outcome.
+    /// If TiKV's GC may have deleted the outcome, returns the GC safe point, an upper bound for the lost commit_ts.
     async fn lost_through(&self, start_ts: StartTs, watermark: CommitTs) -> Result<Option<CommitTs>, Error> {
         let gc_safe_point = CommitTs::from(self.pd.gc_safe_point().await?);
         Ok(may_be_lost(start_ts, watermark, gc_safe_point).then_some(gc_safe_point))
@@ -103,7 +105,7 @@ fn age(start_ts: StartTs, now: Ts) -> Duration {
     Duration::from_millis(now.physical().saturating_sub(start_ts.ts().physical()))
 }
 
-/// Returns how long a lock still lasts. Its lifetime counts from the transaction's start.
+/// Returns the time until a lock expires. The TTL is measured from `start_ts`.
 fn lock_ends_in(start_ts: StartTs, ttl_ms: u64, now: Ts) -> Duration {
     Duration::from_millis(ttl_ms).saturating_sub(age(start_ts, now))
 }

@@ -1,4 +1,4 @@
-//! Decides for which prewrites without an outcome to ask TiKV, when, and how. Does no I/O.
+//! Decides when to query TiKV about each unresolved prewrite, and with which request. Does no I/O.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -8,17 +8,19 @@ use binlog_types::{CommitTs, StartTs, Ts};
 
 /// The age at which the pump first asks about a prewrite. TiDB sends most outcomes earlier.
 const FIRST_QUERY_AGE: Duration = Duration::from_secs(2);
-/// The shortest pause between two queries about a prewrite. Each further pause is twice as long.
+/// The shortest pause between two queries about a prewrite. The pause doubles with each retry, up to `MAX_PAUSE`.
 const MIN_PAUSE: Duration = Duration::from_secs(1);
-/// The longest pause while TiKV has neither a lock nor an outcome. The pump has to find an outcome within five seconds. If a lock appears and expires
-/// during a pause, this takes two more queries: one that finds the lock, and after [`MIN_PAUSE`] one that ends it.
+/// The longest pause while TiKV has neither a lock nor an outcome. The pump has to find an outcome within five seconds.
+/// If a lock appears and expires during a pause, two more queries are needed: one finds the lock, and the next,
+/// [`MIN_PAUSE`] later, rolls it back.
 const MAX_PAUSE: Duration = Duration::from_secs(2);
-/// The longest pause while the transaction is locked. One more query is enough then.
+/// The longest pause while the transaction is locked. It can exceed `MAX_PAUSE`, because a single query resolves a
+/// known lock.
 const MAX_LOCKED_PAUSE: Duration = Duration::from_secs(3);
-/// A transaction that has not locked its primary key so long after its prewrite binlog will never do so.
+/// If a transaction has not locked its primary key within this time after its prewrite binlog, it never will.
 pub(super) const HOPELESS_AFTER: Duration = Duration::from_secs(600);
-/// Replaces [`HOPELESS_AFTER`] for prewrites that were in the store when the pump started. Nobody knows when they arrived, so their
-/// transactions must also have started [`HOPELESS_AFTER`] ago. TiDB does not try to lock a key for longer than this.
+/// A shorter limit for prewrites that were recovered from the store at startup. Their arrival time is unknown, so their
+/// start_ts must also be at least [`HOPELESS_AFTER`] old. TiDB does not try to lock a key for longer than this.
 const RECOVERED_HOPELESS_AFTER: Duration = Duration::from_secs(60);
 
 /// A request that asks TiKV for an outcome.
@@ -49,7 +51,7 @@ pub(super) enum OutcomeReply {
     },
     /// The transaction is still locked.
     Locked {
-        /// The time until the lock expires, at least.
+        /// A lower bound for the time until the lock expires.
         ends_in: Duration,
     },
     /// There is neither a lock nor an outcome.
@@ -74,8 +76,9 @@ struct QueryState {
 }
 
 impl Schedule {
-    /// Selects up to `max_queries` prewrites to ask about at the monotonic time `now`. Report each reply with [`Schedule::record_reply`]. `unresolved` must
-    /// contain all unresolved prewrites, because this forgets all others. `oracle_time` is None if it is not known.
+    /// Selects up to `max_queries` prewrites to ask about at the monotonic time `now`. Report each reply with
+    /// [`Schedule::record_reply`]. `unresolved` must contain all unresolved prewrites, because the schedule drops the
+    /// state of any prewrite that is not in the list. `oracle_time` is None if it is not known.
     pub(super) fn take_due(
         &mut self,
         unresolved: &[Unresolved],
@@ -114,7 +117,8 @@ impl Schedule {
         due
     }
 
-    /// Records a reply that came at `now`. After a final reply, another query follows if the outcome could not be stored.
+    /// Records a reply that came at `now`. Schedules a retry even after a final reply, in case storing the outcome
+    /// failed.
     pub(super) fn record_reply(&mut self, start_ts: StartTs, reply: OutcomeReply, now: Duration) {
         let Some(state) = self.queries.get_mut(&start_ts) else { return };
         state.in_flight = false;
@@ -137,8 +141,8 @@ pub(super) fn needs_oracle_time(unresolved: &[Unresolved]) -> bool {
     unresolved.iter().any(|prewrite| prewrite.recovered && ages.contains(&prewrite.age))
 }
 
-/// Whether the transaction will never lock its primary key. If the prewrite arrived in this process, only the monotonic clock counts, because the oracle's
-/// time can jump.
+/// Whether the transaction will never lock its primary key. For a prewrite that arrived since startup, uses only the
+/// monotonic clock, because the oracle's time can jump.
 fn is_hopeless(prewrite: &Unresolved, oracle_time: Option<Ts>) -> bool {
     let started = prewrite.start_ts.ts().physical();
     let millis_since_start = oracle_time.map_or(0, |now| now.physical().saturating_sub(started));

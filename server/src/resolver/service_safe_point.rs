@@ -15,7 +15,8 @@ const MIN_PREWRITE_AGE: Duration = Duration::from_secs(10);
 /// How many unresolved prewrites each check looks at. The oldest ones come first.
 const MAX_UNRESOLVED: usize = 1000;
 
-/// Keeps the service safe point below the oldest unresolved prewrite, until the pump stops. PD then deletes it after five minutes.
+/// Keeps the service safe point below the oldest unresolved prewrite, until the pump stops. After the pump stops, the
+/// safe point expires within five minutes.
 pub(crate) async fn run(context: SharedContext, pd: PdClient) {
     let service = format!("tidb-binlog-{}", context.node.id());
     // When the safe point was last set. None: PD has none.

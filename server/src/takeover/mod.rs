@@ -1,10 +1,12 @@
-//! Checks whether this pump may start if another pump used its name before: a pump of TiDB Binlog's Go version ("the original"), or one of ours with
-//! another store.
+//! Checks whether this pump may start if another pump used its name before: a pump of TiDB Binlog's Go version ("the
+//! original"), or one of our pumps with a different store.
 //!
-//! Drainers may still need binlogs that only the other pump has. So this pump starts only in two cases: the other pump went offline, which happens after every
-//! drainer has read its binlogs; or its files in the data directory show that every drainer has read them.
+//! Drainers may still need binlogs that only the other pump has. So this pump starts only if the other pump went
+//! offline, or if the other pump's files in the data directory show that every drainer has read its binlogs. A pump
+//! goes offline only after every drainer has read its binlogs.
 //!
-//! Restores need these binlogs, too, and this store does not have them. So it records a gap for the time in which the other pump ran.
+//! Restores also need the other pump's binlogs, which this store lacks. So this pump records a gap for the time in
+//! which the other pump ran.
 //!
 //! The registry shows which pump used the name last: our entries contain the uuid of the store, and the original's entries contain no owner.
 
@@ -19,7 +21,8 @@ use binlog_types::{CommitTs, REGISTRATION_TS_KEY, Range, Ts};
 use self::value_log::{ReadPositions, ValueLogFile};
 use crate::error::Error;
 
-/// Set in stores whose pump writes the uuid into the registry. Our earlier versions did not write it.
+/// A metadata key that is set once this store's uuid has been written to the registry entry. Our earlier versions did
+/// not write the uuid.
 const WRITES_OWNER_META: &str = "owns-registry-entry";
 
 /// Takes over the name of this pump from the last pump that used it.
@@ -30,7 +33,7 @@ pub(crate) struct Takeover<'a> {
     pub(crate) registry: &'a Registry,
     /// This pump's entry in the registry, as the last process wrote it.
     pub(crate) entry: Option<&'a NodeStatus>,
-    /// The loss that the operator accepts. It has to match [`Error::UnreadBinlogs`].
+    /// The value of `accept-loss`. It must equal `through` in [`Error::UnreadBinlogs`].
     pub(crate) accepted_loss: Option<CommitTs>,
     pub(crate) now: Ts,
 }
@@ -40,7 +43,7 @@ pub(crate) struct Takeover<'a> {
 struct OtherPumpBinlogs {
     /// The highest commit_ts that its transactions can have.
     through: CommitTs,
-    /// Says which binlogs drainers may still need. None: they have read all.
+    /// Describes, for the operator, the binlogs that drainers may still need. None: they have read everything.
     unread: Option<String>,
 }
 
@@ -53,7 +56,7 @@ impl Takeover<'_> {
         if self.last_pump_had_this_store()? { Ok(()) } else { self.take_over().await }
     }
 
-    /// Whether the last pump with this name had this store.
+    /// Whether the last pump with this name used the same store.
     fn last_pump_had_this_store(&self) -> Result<bool, Error> {
         let has_meta = |name| {
             self.store
@@ -145,7 +148,8 @@ fn binlogs_of_other_pump(
     if log.newest < max_commit_ts {
         // The files of the last pump are not in this data directory.
         return Ok(if is_offline {
-            // `max_commit_ts` may not belong to a transaction. No transaction is above the position of the fastest drainer.
+            // `max_commit_ts` may come from a fake binlog. The pump was drained, so the checkpoint of the fastest
+            // drainer is also an upper bound for its transactions.
             let fastest = active_drainers().map(|node| node.max_commit_ts).max();
             OtherPumpBinlogs {
                 through: to_commit_ts(fastest.map_or(max_commit_ts, |fastest| fastest.min(max_commit_ts))),

@@ -72,7 +72,7 @@ impl ValueLogFile {
 pub(super) struct ReadPositions {
     /// Every drainer has read all records at or below this commit_ts.
     pub(super) read_by_all: i64,
-    /// All prewrites before the record with this commit_ts have an outcome.
+    /// All prewrites that precede the record with this commit_ts in the log count as resolved.
     pub(super) resolved_at: i64,
 }
 
@@ -85,9 +85,9 @@ pub(super) struct LogSummary {
     pub(super) first_unread: i64,
     /// The start_ts of prewrites without an outcome.
     pub(super) unresolved: BTreeSet<i64>,
-    /// The highest commit_ts of a transaction. It can be too low if every drainer has read further.
+    /// The highest commit_ts of a transaction. May be inexact if it comes from a file that was skipped.
     pub(super) last_transaction: i64,
-    /// The highest commit_ts, also of fake binlogs, which have no transaction.
+    /// The highest commit_ts of any binlog, including fake binlogs.
     pub(super) newest: i64,
 }
 
@@ -116,7 +116,7 @@ impl LogReader {
     fn read(&mut self, file: File, size: u64) -> io::Result<()> {
         let mut file = BufReader::with_capacity(256 << 10, file);
         let mut offset = 0;
-        // The last record, until the next one proves that it is complete.
+        // The most recent record. It counts as complete once a valid header follows it.
         let mut unverified: Option<Record> = None;
         loop {
             let header = if offset + HEADER_BYTES <= size { Some(Header::read(&mut file)?) } else { None };
@@ -127,7 +127,7 @@ impl LogReader {
                 let mut payload_start = Vec::new();
                 file.by_ref().take(header.length.min(PAYLOAD_START_BYTES)).read_to_end(&mut payload_start)?;
                 unverified = Some(Record { offset, header, payload_start });
-                // Skips within the buffer without reading it again.
+                // `seek_relative` keeps the buffer if the target lies within it.
                 let rest = header.length.saturating_sub(PAYLOAD_START_BYTES);
                 file.seek_relative(i64::try_from(rest).map_err(io::Error::other)?)?;
                 offset = header.end(offset);
@@ -203,7 +203,7 @@ impl Header {
     }
 }
 
-/// A record as its header describes it. If a crash cut it off, the next records start before its end.
+/// A record as its header describes it. If a crash truncated the record, later records start before its declared end.
 #[derive(Debug)]
 struct Record {
     offset: u64,
@@ -212,7 +212,7 @@ struct Record {
 }
 
 impl Record {
-    /// Reads the payload and checks it. Works from any position in the file.
+    /// Seeks to the payload, reads it, and verifies its checksum.
     fn is_complete(&self, file: &mut (impl Read + Seek)) -> io::Result<bool> {
         file.seek(SeekFrom::Start(self.offset + HEADER_BYTES))?;
         let (mut checksum, mut remaining) = (!0_u32, self.header.length);
