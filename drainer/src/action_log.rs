@@ -1,5 +1,5 @@
-//! Writes into the cluster's action log which binlogs this drainer leaves out because somebody has allowed it: accepted gaps, binlogs of
-//! lost stores, and skipped transactions.
+//! Records in the cluster's action log which binlogs this drainer omits with an operator's approval: accepted gaps,
+//! binlogs of lost stores, and skipped transactions.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -13,9 +13,9 @@ use crate::context::Context;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Writes each such range once, until the drainer stops. Tries again if the registry cannot be reached.
+/// Logs each omitted range once, until the drainer stops. Tries again if the registry cannot be reached.
 pub(crate) async fn run(context: Arc<Context>) {
-    // An earlier run has logged what is below the checkpoint.
+    // An earlier run has already logged the ranges at or below the checkpoint.
     let start = context.checkpoint();
     let mut logged = HashSet::new();
     let mut is_stopping = false;
@@ -37,7 +37,7 @@ pub(crate) async fn run(context: Arc<Context>) {
     }
 }
 
-/// The ranges without whose binlogs this drainer continues, and why.
+/// Returns the ranges in which this drainer omits binlogs, each with the reason.
 fn left_out(context: &Context) -> Vec<(Range, String)> {
     let id = context.node.id();
     let transaction = |commit_ts: CommitTs| Range { after: commit_ts.ts().prev().into(), through: commit_ts };
@@ -82,7 +82,8 @@ async fn log(context: &Context, ranges: &[(Range, String)]) -> Result<(), Error>
     Ok(())
 }
 
-/// Whether the log has this action already: from an earlier run of this drainer, or from binlogctl, which notes the skips that it requests.
+/// Whether `earlier` already records `action`. `earlier` may come from a previous run of this drainer, or from
+/// binlogctl, which logs the skips that it requests.
 fn is_same(earlier: &ActionEntry, action: &ActionEntry, drainer: &str) -> bool {
     let is_requested_skip = || {
         earlier.result != ActionResult::Failed

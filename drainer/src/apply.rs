@@ -17,12 +17,12 @@ use crate::context::Context;
 
 /// The shortest time between two checkpoints, except after a DDL.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
-/// How many ready batches are submitted together at most. The sink combines their changes.
+/// The maximum number of batches in one submission. The sink combines their changes.
 const MAX_SUBMITTED_BATCHES: usize = 16;
-/// A submission with this many row changes gets no further batch. Small submissions are faster: the sink
+/// No more batches are added once a submission has this many row changes. Small submissions are faster: the sink
 /// applies one while it prepares the next.
 const MAX_SUBMITTED_ROWS: usize = 20_000;
-/// A submission gets no further batch, either, once it takes the memory budget divided by this number.
+/// No more batches are added once a submission uses `memory_budget / BUDGET_DIVISOR` bytes.
 const BUDGET_DIVISOR: usize = 8;
 
 /// Events that the sink has received and not applied yet.
@@ -73,8 +73,8 @@ impl Applier {
         }
     }
 
-    /// Runs until there are no more batches, then saves the checkpoint. A stopping drainer still passes
-    /// batches to the sink for `rest_timeout`. The next start applies the others.
+    /// Runs until there are no more batches, then saves the checkpoint. After a stop request, keeps submitting batches
+    /// for up to `rest_timeout`. The next start applies the rest.
     pub(crate) async fn run(
         mut self,
         mut batches: mpsc::Receiver<EventBatch>,
@@ -171,7 +171,7 @@ impl Applier {
             }
             self.advance(events.complete_through, events.schema_version);
         }
-        // The sink sometimes finishes everything before it accepts more. Save the checkpoint in this pause.
+        // The sink sometimes finishes all its work before it accepts more. Use that idle moment to save the checkpoint.
         let sink_is_idle = self.submitted.is_empty() && !self.sink.has_room();
         let is_due = self.saved_at.elapsed() >= CHECKPOINT_INTERVAL;
         if has_ddl || (self.applied_position != self.saved_position && (is_due || sink_is_idle)) {

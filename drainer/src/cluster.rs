@@ -1,4 +1,4 @@
-//! Connects to the cluster of the settings: one with a PD, or an embedded one in a local directory.
+//! Connects to the configured cluster: through PD, or through the local directory of an embedded cluster.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ pub(crate) struct Cluster {
     pub(crate) oracle: Oracle,
     /// Reads the schema history from TiKV, for pumps that do not have it. None in an embedded cluster.
     pub(crate) schema_source: Option<Arc<dyn SchemaSource>>,
-    /// Whether TiDB compares all texts by their bytes, as clusters from before TiDB 6.0 may do.
+    /// Whether TiDB compares all strings bytewise, ignoring collations, as clusters from before TiDB 6.0 may do.
     pub(crate) compares_bytes: bool,
 }
 

@@ -6,7 +6,7 @@ use std::fmt;
 use binlog_types::TlsConfig;
 use serde::Deserialize;
 
-/// All settings: defaults, file, environment and command line together.
+/// All settings, merged from the defaults, the configuration file, the environment and the command line.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
 pub struct Config {
@@ -38,7 +38,7 @@ pub struct Config {
     pub initial_commit_ts: i64,
     /// `gzip`: ask pumps of TiDB Binlog's Go version to compress what they send. Empty: do not.
     pub compressor: String,
-    /// After so many minutes without a transaction, `/status` reports `Synced`.
+    /// After this many minutes without a transaction, `/status` reports `Synced`.
     pub synced_check_time: i64,
     /// Memory for binlogs that are received and not applied yet.
     pub memory_budget: binlog_types::ByteSize,
@@ -48,7 +48,7 @@ pub struct Config {
     pub accept_store: Vec<String>,
     /// A file with the token for protected HTTP endpoints. Empty: no token is accepted.
     pub http_token_file: String,
-    /// Whether the HTTP endpoints of the original, the Go version of TiDB Binlog, are protected, too.
+    /// Whether to also protect the HTTP endpoints inherited from the Go version of TiDB Binlog ("the original").
     pub http_guard_all: bool,
     /// The `[security]` section.
     pub security: TlsConfig,
@@ -94,9 +94,9 @@ pub struct Syncer {
     pub ignore_txn_commit_ts: Vec<i64>,
     /// Do not replicate these databases.
     pub ignore_schemas: Vec<String>,
-    /// Rows that one statement writes.
+    /// The maximum number of rows in one statement.
     pub txn_batch: i64,
-    /// Mark all changes, and skip changes that have this channel's mark.
+    /// For bidirectional replication: mark all written changes, and skip changes that carry the mark of `channel_id`.
     pub loopback_control: bool,
     /// Replicate DDLs.
     pub sync_ddl: bool,
@@ -107,7 +107,7 @@ pub struct Syncer {
     pub unknown_ddl: String,
     /// The channel of `loopback_control`.
     pub channel_id: i64,
-    /// Connections that write at the same time.
+    /// The number of connections that write in parallel.
     pub worker_count: i64,
     /// Databases to replicate. If this and `replicate_do_table` are empty: all.
     pub replicate_do_db: Vec<String>,
@@ -117,7 +117,7 @@ pub struct Syncer {
     pub ignore_table: Vec<TableName>,
     /// mysql, tidb or sqlite.
     pub db_type: String,
-    /// The opposite of `enable_dispatch`, which is ignored if both are set.
+    /// The opposite of `enable_dispatch`. Takes precedence if both are set.
     pub disable_dispatch: Option<bool>,
     /// With false, one connection applies all transactions one after the other.
     pub enable_dispatch: Option<bool>,
@@ -129,7 +129,7 @@ pub struct Syncer {
     pub safe_mode: bool,
     /// Has no effect.
     pub load_schema_snapshot: bool,
-    /// Whether upper and lower case differ in the names of `table_migrate_rule`.
+    /// Whether the name patterns in `table_migrate_rule` are case-sensitive.
     pub case_sensitive: bool,
     /// The `[syncer.relay]` section.
     pub relay: Relay,

@@ -19,7 +19,7 @@ use crate::settings::Settings;
 /// Sends the result of a request to the task that made it. An error is a text for operators.
 pub(crate) type ReplySender = oneshot::Sender<Result<(), String>>;
 
-/// The pumps to read from now on. `in_use` reports that the drainer reads from all of them.
+/// An updated list of pumps. The fetch task signals `in_use` once it has adopted the list.
 #[derive(Debug)]
 pub(crate) struct NewMembers {
     pub(crate) members: Vec<Member>,
@@ -38,12 +38,11 @@ pub(crate) struct Context {
     pub(crate) stop: CancellationToken,
     /// Makes the drainer look for pumps in the registry at once.
     pub(crate) discovery_requests: mpsc::Sender<ReplySender>,
-    /// Transactions to skip, by commit_ts: those of ignore-txn-commit-ts, and those that operators have
-    /// added.
+    /// The commit_ts values to skip: those in `ignore-txn-commit-ts`, and those that operators added at run time.
     pub(crate) skipped_commits: SkippedCommits,
     /// The last saved checkpoint. 0: none yet.
     checkpoint: AtomicU64,
-    /// The position from which this run started, until there is a checkpoint. 0: not known yet.
+    /// The position at which this run started. Used until a checkpoint is saved. 0: not known yet.
     start_position: AtomicU64,
     /// Everything at or below this commit_ts is durable in the destination.
     applied_through: AtomicU64,
@@ -154,12 +153,12 @@ impl Context {
         *self.last_applied_at.lock() = self.clock.monotonic();
     }
 
-    /// Whether no transaction has been applied for as long as the setting `synced_after` says.
+    /// Whether more than `synced_after` has passed since a transaction was last applied.
     pub(crate) fn is_synced(&self) -> bool {
         self.clock.monotonic().saturating_sub(*self.last_applied_at.lock()) > self.settings.synced_after
     }
 
-    /// This machine's time as a timestamp. It is not exact: use it only for texts and the registry.
+    /// This machine's time as a timestamp. It is not exact: use it only for messages and the registry.
     pub(crate) fn approximate_now(&self) -> Ts {
         Ts::compose(self.clock.unix_millis(), 0)
     }

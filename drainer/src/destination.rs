@@ -44,7 +44,7 @@ const SQL_MODES: [&str; 28] = [
 /// The default of the original, the Go version of TiDB Binlog.
 const DEFAULT_READ_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Reads the database to write to. `has_event_rules`: the settings contain event rules, which may skip DDLs.
+/// Parses the destination's settings. `has_event_rules` is true if event rules are configured, which may skip DDLs.
 pub(crate) fn parse(
     syncer: &Syncer,
     has_event_rules: bool,
@@ -103,9 +103,9 @@ fn parse_mysql(
         tls: to.security.clone(),
         extra_sql_modes: match &syncer.sql_mode {
             Some(text) => sql_modes(text)?,
-            // If DDLs are skipped, the destination's tables may differ. Strict mode then makes the server
-            // refuse values that do not fit. With sync-mode 2, tables may have more columns that must not be
-            // NULL, so strict mode is off, as in the original.
+            // If DDLs are skipped, the destination's tables may differ. Strict mode then makes the server refuse values
+            // that do not fit. With sync-mode 2, the destination may have extra NOT NULL columns, so strict mode is
+            // off, as in the original.
             None if (!syncer.sync_ddl || has_event_rules) && to.sync_mode != 2 => {
                 sql_modes("STRICT_TRANS_TABLES")?
             }
@@ -117,7 +117,7 @@ fn parse_mysql(
     })
 }
 
-/// Reads the server that keeps the checkpoint, if it is not the destination.
+/// Parses the settings of a separate checkpoint server. Returns `None` if the destination holds the checkpoint.
 pub(crate) fn parse_checkpoint(
     syncer: &Syncer,
     env: &impl Fn(&str) -> Option<String>,
@@ -156,7 +156,7 @@ fn decrypt(key: &str, text: &str, env: &impl Fn(&str) -> Option<String>) -> Resu
     secret_key.decrypt(text).map(Some).map_err(|e| Error::Config(format!("{key}: {e}")))
 }
 
-/// Parses `sql-mode` without NO_BACKSLASH_ESCAPES, which would change the drainer's own literals.
+/// Parses `sql-mode`. Drops NO_BACKSLASH_ESCAPES, because the drainer's literals rely on backslash escapes.
 fn sql_modes(text: &str) -> Result<Vec<String>, Error> {
     let mut modes = Vec::new();
     for mode in text.split(',').map(|m| m.trim().to_uppercase()).filter(|m| !m.is_empty()) {
@@ -174,8 +174,8 @@ fn sql_modes(text: &str) -> Result<Vec<String>, Error> {
     Ok(modes)
 }
 
-/// Reads `time_zone` from `params`. It applies to the text of DDLs, which only TiDB receives. The drainer
-/// always writes TIMESTAMPs in UTC.
+/// Reads `time_zone` from `params`. The zone applies only to the original DDL text, which is sent only to TiDB
+/// destinations. The drainer always writes TIMESTAMPs in UTC.
 fn ddl_time_zone(to: &Destination) -> Result<Option<String>, Error> {
     let time_zone = to.params.iter().find(|(name, _)| name.eq_ignore_ascii_case("time_zone"));
     let Some((_, value)) = time_zone else { return Ok(None) };
@@ -203,7 +203,7 @@ fn session_variables(to: &Destination) -> Result<Vec<(String, String)>, Error> {
     Ok(variables)
 }
 
-/// Parses `read-timeout`: a duration as Go writes it, or a number of days.
+/// Parses `read-timeout`: a duration in Go's syntax, or a number of days.
 fn parse_read_timeout(value: &serde_json::Value) -> Result<Duration, Error> {
     let text = match value {
         serde_json::Value::Null => return Ok(DEFAULT_READ_TIMEOUT),

@@ -48,7 +48,7 @@ pub enum Error {
         /// The last failure.
         source: binlog_cluster::Error,
     },
-    /// The registry was out of reach for so long that another process could take this drainer's name.
+    /// The name lease expired while the registry was unreachable, and another process has taken this drainer's name.
     #[error("another process has taken this drainer's name, and may write to the same destination: {0}")]
     NameTaken(binlog_cluster::Error),
     /// The destination cannot be opened.
@@ -71,7 +71,7 @@ pub enum Error {
     /// The TLS files cannot be used.
     #[error(transparent)]
     Tls(#[from] binlog_cli::tls::TlsError),
-    /// The server of HTTP and gRPC failed.
+    /// The HTTP and gRPC server failed.
     #[error("cannot serve HTTP and gRPC: {0}")]
     Serve(#[from] tonic::transport::Error),
     /// A defect: a task panicked.

@@ -44,8 +44,8 @@ impl EventFilterSettings {
         if let Event::Ddl(ddl) = &event
             && ddl.early_index_drop
         {
-            // This drops an index before the DDL itself arrives. Apply it if the DDL will be applied. Its
-            // commit_ts is that of another event, so do not look for it in `ignored_commits`.
+            // An early index drop arrives before its DDL. Apply the drop only if the DDL will be applied. The drop
+            // borrows another event's commit_ts, so do not check it against `ignored_commits`.
             return filter_event(event, &self.table_filter)
                 .filter(|_| self.sync_ddl)
                 .and_then(|e| self.event_rules.filter(e));
@@ -55,7 +55,7 @@ impl EventFilterSettings {
         if is_ignored {
             tracing::warn!(%commit_ts, "skipped a transaction or DDL, because ignore-txn-commit-ts contains it");
         }
-        // Look for the mark before the table filter may remove it.
+        // Check the loopback mark first, because the table filter may remove the marked row.
         if let Event::Transaction(txn) = &event
             && self.own_channel.is_some_and(|channel| is_marked(txn, channel))
         {

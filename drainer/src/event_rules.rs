@@ -1,4 +1,4 @@
-//! Skips kinds of events, and DDLs by their text, for some tables. The settings are
+//! Per-table rules that skip events by kind, and DDLs by their SQL text. The settings are
 //! `[[syncer.table-migrate-rule]]` and `[syncer.binlog-filter-rule.NAME]`.
 
 use binlog_catalog::sql::{TokenKind, tokens};
@@ -55,7 +55,7 @@ const KNOWN_EVENTS: [&str; 29] = [
 ];
 
 impl EventRules {
-    /// Creates the rules. Each table rule gets the events and expressions of the filter rules that it names.
+    /// Creates the rules. Combines each table rule with the filter rules that it refers to.
     ///
     /// # Errors
     /// When a rule is invalid. The text names the rule.
@@ -95,13 +95,12 @@ impl EventRules {
         Ok(EventRules { rules })
     }
 
-    /// Whether there are no rules. With rules the destination's tables may differ, because DDLs may be
-    /// skipped.
+    /// Whether there are no rules. Rules may skip DDLs, so the destination's tables may differ from the source's.
     pub(crate) fn is_empty(&self) -> bool {
         self.rules.is_empty()
     }
 
-    /// Removes the changes that the rules skip. A skipped DDL itself stays.
+    /// Removes the changes that the rules skip. A skipped DDL is still returned, but without its changes.
     pub(crate) fn filter(&self, event: Event) -> Option<Event> {
         if self.rules.is_empty() {
             return Some(event);
@@ -125,8 +124,7 @@ impl EventRules {
             Event::Ddl(ddl) => {
                 let kind = statement_kind(&ddl.query);
                 let (schema, table) = changed_table(&ddl);
-                // The rules are written for the text that users type, not for the form into which TiDB brings
-                // it.
+                // Match against the SQL as the user typed it, not against TiDB's normalized form.
                 let text = if ddl.user_query.is_empty() { &ddl.query } else { &ddl.user_query };
                 if self.ignores(&schema, &table, kind, true, text) {
                     tracing::info!(commit_ts = %ddl.commit_ts, query = ddl.query, "skipped a DDL, because a binlog-filter-rule matches");
@@ -137,8 +135,8 @@ impl EventRules {
         }
     }
 
-    /// Whether the rules will skip a DDL whose index drop comes before it in the stream. Only the dropped
-    /// index is known yet, so this tries the texts that the DDL may have.
+    /// Predicts whether the rules will skip the DDL that follows this early index drop. The DDL's text is not known
+    /// yet, so this tests both statements that can drop an index.
     fn ignores_early_index_drop(&self, change: &SchemaChange) -> bool {
         let SchemaChange::AlterTable { before, after } = change else { return false };
         let (schema, table) = (&after.schema, &after.table.name);
@@ -216,7 +214,7 @@ fn glob_to_regex(pattern: &str, case_sensitive: bool) -> Result<Regex, String> {
         .map_err(|e| format!("invalid pattern {pattern:?}: {e}"))
 }
 
-/// Returns the kind of a statement by its first words, or an empty text for a kind that no rule can name.
+/// Returns the kind of a statement by its first words, or an empty string if rules cannot refer to that kind.
 fn statement_kind(query: &str) -> &'static str {
     let words = tokens(query).filter(|token| token.kind == TokenKind::Word).take(16);
     let words: Vec<String> = words.map(|word| word.text.to_ascii_uppercase()).collect();
@@ -239,7 +237,7 @@ fn statement_kind(query: &str) -> &'static str {
     }
 }
 
-/// Returns the database and table by which rules match a DDL: their names after the change.
+/// Returns the database and table names to match against the rules. These are the names after the DDL.
 fn changed_table(ddl: &Ddl) -> (String, String) {
     let names = |t: &TableRef| (t.schema.to_string(), t.table.name.clone());
     match ddl.changes.last() {

@@ -24,8 +24,7 @@ pub(crate) async fn run(
 ) -> Result<(), Error> {
     let stop = context.stop.clone();
     tokio::select! {
-        // Look at the signal first: it also ends the task that finds pumps, which `fetch` reports as a
-        // failure.
+        // Check `stop` first. It also ends the pump discovery task, and `fetch` would report that as a failure.
         biased;
         () = stop.cancelled() => Ok(()),
         result = fetch(&context, checkpoint, &mut new_members, start_sender, &batches) => result,
@@ -82,7 +81,7 @@ async fn fetch(
     context.set_stream_status(stream.status());
     let mut ready_batch: Option<EventBatch> = None;
     loop {
-        // A batch that waits for the sink must not delay new pumps. All three branches may be cancelled.
+        // A batch that waits for the sink must not delay new pumps. All three branches are cancel-safe.
         tokio::select! {
             biased;
             update = new_members.recv() => {
@@ -108,7 +107,7 @@ fn accept_members(update: Option<NewMembers>) -> Result<Vec<Member>, Error> {
     Ok(update.members)
 }
 
-/// Returns where the stream starts: at the checkpoint, at the configured position, or now. If now, also sends
+/// Returns where the stream starts: at the checkpoint, at the configured position, or now. In the last case, also sends
 /// the position to `start_sender`.
 async fn start_position(
     context: &Context,
@@ -116,7 +115,7 @@ async fn start_position(
     start_sender: mpsc::Sender<CommitTs>,
 ) -> Result<(CommitTs, Start), Error> {
     if let Some(checkpoint) = checkpoint.filter(|c| c.commit_ts > CommitTs::ZERO) {
-        // No DDL has been applied yet, so only the time tells which schema the tables had.
+        // Version 0 means that no DDL has been applied yet. In that case, look up the schema by timestamp.
         let start = match checkpoint.schema_version {
             SchemaVersion(0) => Start::At(checkpoint.commit_ts),
             version => Start::Version(version),

@@ -1,4 +1,4 @@
-//! The HTTP endpoints, like those of the original, the Go version of TiDB Binlog. They share gRPC's port.
+//! The HTTP endpoints, compatible with the Go version of TiDB Binlog ("the original"). They share a port with gRPC.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -47,8 +47,8 @@ struct Status {
     state: &'static str,
     /// What the stream is waiting for, for example the pump that is furthest behind.
     waits_for: String,
-    /// How many seconds each unreachable pump has been out of reach. Nothing after the positions of these
-    /// pumps can be replicated.
+    /// For each unreachable pump, the seconds that it has been unreachable. Replication cannot advance past the
+    /// position of any of these pumps.
     unreachable: BTreeMap<String, u64>,
     /// Missing binlogs that the drainer has skipped, because `accept-gap` allows it.
     accepted_gaps: Vec<SourceGap>,

@@ -6,9 +6,9 @@
 //!    └───────────────── heartbeat: state, checkpoint ◄──────────────────┘
 //! ```
 //!
-//! `fetch` reads, merges and decodes the next batches while `apply` hands the previous ones to the sink. The
-//! checkpoint covers only events that are durable in the destination. It advances also if nothing is
-//! committed. [`Drainer::start`] and [`Drainer::run_until`] show the order of starting and stopping.
+//! `fetch` reads, merges and decodes the next batches while `apply` hands the previous ones to the sink. The checkpoint
+//! covers only events that are durable in the destination. It advances even if nothing is committed. [`Drainer::start`]
+//! and [`Drainer::run_until`] show the order of starting and stopping.
 //!
 //! **Invariant:** everything at or below a saved checkpoint was applied, or skipped because a setting or an
 //! operator says so.

@@ -1,4 +1,4 @@
-//! The drainer's metrics, under the names that the original, the Go version of TiDB Binlog, gives them.
+//! The drainer's metrics. They have the same names as in the Go version of TiDB Binlog ("the original").
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -208,8 +208,8 @@ impl Metrics {
         Arc::<QueryMetrics>::clone(&self.queries)
     }
 
-    /// Reports the queues before and in the sink. The original has a queue for each worker and shows ten of
-    /// them. Here all workers share one queue, so each of them is shown with an equal part of it.
+    /// Reports the number of batches waiting for the sink, and the number of jobs in the sink. The original has one
+    /// queue per worker and reports up to ten. Our workers share one queue, so its length is split evenly among them.
     pub(crate) fn set_queue_sizes(&self, batches: usize, jobs: usize, workers: usize) {
         self.queue_sizes.with_label_values(&["syncer_input"]).set(batches as f64);
         self.queue_sizes.with_label_values(&["workers"]).set(jobs as f64);

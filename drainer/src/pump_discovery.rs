@@ -1,4 +1,4 @@
-//! Finds the pumps to read from in the registry, at an interval and when a pump notifies this drainer.
+//! Reads the list of pumps from the registry, periodically and whenever a pump notifies this drainer.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,9 +10,9 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use crate::context::{Context, NewMembers, ReplySender};
 
-/// How long a pump must be unreachable before the log names it.
+/// How long a pump must be unreachable before the drainer logs a warning.
 const UNREACHABLE_AFTER: Duration = Duration::from_secs(10);
-/// How often the log names an unreachable pump.
+/// How often the warning about an unreachable pump is repeated.
 const WARN_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Runs until the drainer stops. Sends every new list of pumps to the fetching task, and waits until that
@@ -51,7 +51,7 @@ async fn update_members(
     new_members: &mpsc::Sender<NewMembers>,
 ) -> Result<(), String> {
     let listing = context.cluster.registry.listing(NodeKind::Pump).await.map_err(|e| e.to_string())?;
-    // The pump of an invalid entry may have the next binlogs, so do not continue without it.
+    // An invalid entry may belong to a pump with unread binlogs, so fail instead of ignoring the entry.
     if let Some((key, why)) = listing.invalid_entries.first() {
         return Err(format!("the registry entry {key} is invalid: {why}; correct or delete it"));
     }
@@ -63,8 +63,7 @@ async fn update_members(
     }
     let mut pumps: Vec<Member> =
         active.into_iter().map(|node| Member { id: node.node_id, host: node.host }).collect();
-    // Like the original, the Go version of TiDB Binlog, continue to read a pump that vanishes from the
-    // registry without having gone offline.
+    // Keep reading a pump that vanishes from the registry without going offline, as the Go version of TiDB Binlog does.
     for member in known_members.iter().flatten() {
         let is_known =
             pumps.iter().any(|m| m.id == member.id) || offline.iter().any(|node| node.node_id == member.id);

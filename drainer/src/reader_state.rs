@@ -62,8 +62,8 @@ struct FileContent {
     cluster: u64,
     #[serde(default)]
     stores: BTreeMap<String, StoreRecord>,
-    /// The accepted gaps that the drainer has reached. From then on, `accept-gap` need not contain them any
-    /// more.
+    /// The accepted gaps that the drainer has reached. Once a gap is recorded here, it can be removed from
+    /// `accept-gap`.
     #[serde(default)]
     accepted: Vec<SourceGap>,
     #[serde(default)]
@@ -95,7 +95,7 @@ impl FileContent {
     }
 }
 
-/// A transaction or DDL that an operator skips.
+/// A transaction or DDL that an operator has told the drainer to skip.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SkippedCommit {
     commit_ts: u64,
@@ -121,9 +121,9 @@ pub(crate) struct ReaderStateFile {
     path: PathBuf,
     settings: AcceptSettings,
     content: Mutex<FileContent>,
-    /// The pumps whose new stores this run has accepted, and up to where their old stores were complete.
+    /// The pumps whose new store this run has accepted, each with the last known watermark of its old store.
     accepted_stores: Mutex<Vec<(NodeId, CommitTs)>>,
-    /// Held while the file is written, so that readers of `content` do not wait for the disk.
+    /// Serializes writes to the file. It is separate from the lock on `content`, so that readers do not wait for I/O.
     write_lock: Mutex<()>,
 }
 
@@ -161,7 +161,7 @@ impl ReaderStateFile {
         self.content.lock().accepted.clone()
     }
 
-    /// The pumps whose new stores this run has accepted, and up to where their old stores were complete.
+    /// The pumps whose new store this run has accepted, each with the last known watermark of its old store.
     pub(crate) fn accepted_stores(&self) -> Vec<(NodeId, CommitTs)> {
         self.accepted_stores.lock().clone()
     }
@@ -183,7 +183,7 @@ impl ReaderStateFile {
         self.change(|content| content.skips.push(SkippedCommit { commit_ts, asked_at }))
     }
 
-    /// Forgets the store of an offline pump. A pump that uses its name later may have another store.
+    /// Forgets the store of an offline pump. A later pump with the same name may have a different store.
     pub(crate) fn forget_store(&self, pump: &NodeId) {
         let is_known = self.content.lock().stores.contains_key(pump.as_str());
         if is_known

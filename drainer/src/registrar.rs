@@ -14,14 +14,13 @@ use crate::context::Context;
 use crate::settings::Settings;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
-/// After so many failures in a row the drainer stops: pumps would no longer know which binlogs it still
-/// needs.
+/// The drainer stops after this many consecutive failures, because pumps no longer learn which binlogs it needs.
 const MAX_FAILURES: u32 = 20;
 
-/// Creates the node of this drainer, which is not in the registry yet.
+/// Creates this drainer's node, but does not register it.
 pub(crate) fn node(id: NodeId, settings: &Settings, cluster: &Cluster, clock: &ClockHandle) -> RunningNode {
-    // The owner is the data directory on its host. This process holds the lock of the directory, so any
-    // earlier owner of it is gone.
+    // The lease owner is identified by host and data directory. This process holds the directory's lock, so any earlier
+    // process with the same owner has exited.
     let data_dir = std::fs::canonicalize(&settings.data_dir).unwrap_or_else(|_| settings.data_dir.clone());
     let holder = LeaseHolder {
         node_id: id,
@@ -37,7 +36,8 @@ pub(crate) fn node(id: NodeId, settings: &Settings, cluster: &Cluster, clock: &C
 /// # Errors
 /// When another process has the name, or the registry cannot be reached.
 pub(crate) async fn claim_name(context: &Context) -> Result<NameLease, binlog_cluster::Error> {
-    // The time is only needed to recognise a running drainer of the Go version, which always needs PD.
+    // `now` is only used to detect a running drainer of the Go version. The Go version cannot run without PD, so an
+    // embedded cluster needs no exact time.
     let now = match context.settings.cluster_dir {
         Some(_) => context.approximate_now(),
         None => context.cluster.oracle.now().await?,

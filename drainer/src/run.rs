@@ -24,19 +24,17 @@ use crate::{Config, Error, action_log, fetch, pump_discovery, registrar, serve};
 /// How many decoded batches may wait between the fetching and the applying task. The memory budget limits
 /// them, too.
 const MAX_QUEUED_BATCHES: usize = 16;
-/// How long a stopping drainer still passes fetched events to the sink, which applies them. The next start
-/// fetches the rest again.
+/// How long a stopping drainer keeps submitting fetched events to the sink. The next start fetches the rest again.
 const APPLY_REST_TIMEOUT: Duration = Duration::from_secs(10);
-/// How much longer a stopping drainer waits until the destination has applied the submitted events.
+/// The extra time after `APPLY_REST_TIMEOUT` in which the destination may apply the submitted events.
 const APPLY_GRACE: Duration = Duration::from_secs(20);
 /// How long the drainer tries to open the destination again after a failover.
 const REOPEN_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long a stopping drainer waits for the registry, and for open requests.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Runs a drainer until `shutdown`, until an operator pauses or closes it, or until it fails. If the
-/// destination may have lost changes, for example after a failover, the drainer starts again from the
-/// checkpoint that it finds there.
+/// Runs a drainer until `shutdown`, until an operator pauses or closes it, or until it fails. If the destination may
+/// have lost changes, for example after a failover, the drainer starts again from the checkpoint in the destination.
 ///
 /// # Errors
 /// When the drainer cannot start or cannot continue. See [`Error::exit_code`].
@@ -237,7 +235,8 @@ impl Drainer {
             end = &mut self.heartbeat => failure = task_error("heartbeat", end),
             end = &mut self.serving => failure = task_error("serve", end),
             end = &mut self.claims.name_renewal => {
-                // Another drainer may write to the destination now. So end like a crash, and change nothing more.
+                // Another drainer may write to the destination now. So stop at once, as in a crash, without any further
+                // writes.
                 let error = task_error("name lease", end).unwrap_or(Error::TaskPanicked("name lease"));
                 tracing::error!(%error, "the drainer stops at once");
                 return Err(error);
@@ -265,7 +264,7 @@ impl Drainer {
         }
         let mut result = Ok(());
         if !fetching_ended {
-            // The task ends without an error at the stop signal. An error is from before the signal.
+            // The stop signal makes the task return `Ok`, so any error happened before the signal.
             result = (&mut self.fetching).await.unwrap_or(Ok(()));
         }
         if !applying_ended {
@@ -279,7 +278,7 @@ impl Drainer {
                 }
             }
         }
-        // A heartbeat that is still on its way would replace the final entry.
+        // Wait for the heartbeat task first: an in-flight heartbeat could overwrite the final registry entry.
         if !self.heartbeat.is_finished() && timeout(CLOSE_TIMEOUT, &mut self.heartbeat).await.is_err() {
             self.heartbeat.abort();
         }

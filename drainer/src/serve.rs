@@ -1,4 +1,4 @@
-//! Serves HTTP and gRPC on one port. Over gRPC, a pump notifies the drainer before it goes online.
+//! Serves HTTP and gRPC on one port. Pumps use gRPC to notify the drainer before they go online.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,7 +45,7 @@ pub(crate) struct Listener {
 }
 
 impl Listener {
-    /// Makes each handshake in its own task, so that a slow client does not delay others.
+    /// Runs each handshake in its own task, so that a slow client does not delay others.
     async fn run(self, connections: mpsc::Sender<Connection>) {
         loop {
             match self.listener.accept().await {
@@ -74,7 +74,7 @@ struct NotifyService {
 
 #[tonic::async_trait]
 impl Cistern for NotifyService {
-    /// Answers when the drainer has read the registry and reads from every pump in it. Then the pump may go
+    /// Replies once the drainer has reread the registry and adopted its list of pumps. The calling pump may then go
     /// online.
     async fn notify(&self, _: Request<NotifyReq>) -> Result<Response<NotifyResp>, Status> {
         let stopping_error = || Status::unavailable("drainer is stopping");

@@ -1,4 +1,4 @@
-//! The drainer's settings, checked.
+//! Validates the drainer's settings.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -56,7 +56,7 @@ pub(crate) fn refuse<T>(text: impl Into<String>) -> Result<T, Error> {
 }
 
 impl Config {
-    /// Checks every setting, as the start does.
+    /// Runs the same checks as drainer startup.
     ///
     /// # Errors
     /// The first invalid setting.
@@ -128,13 +128,13 @@ impl Config {
                 schema => schema.to_owned(),
             },
             checkpoint_table: match syncer.to.checkpoint.table.as_str() {
-                // As in the Go version, the table's name counts only together with a server.
+                // As in the Go version, `table` is ignored unless a checkpoint `type` is set.
                 table if !table.is_empty() && !syncer.to.checkpoint.kind.is_empty() => table.to_owned(),
                 _ => "checkpoint".to_owned(),
             },
             checkpoint_destination: destination::parse_checkpoint(syncer, &env)?,
             loopback_marks: syncer.loopback_control.then_some(LoopbackMarks { channel: syncer.channel_id }),
-            // If DDLs are skipped, the destination's tables can have other columns.
+            // If DDLs are skipped, the destination's columns may differ from the source's.
             skip_missing_columns: syncer.to.sync_mode == 2 || !syncer.sync_ddl || !event_rules.is_empty(),
             event_filter: EventFilterSettings {
                 ignored_commits: syncer
