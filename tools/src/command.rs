@@ -27,7 +27,7 @@ pub(crate) enum Command {
     Verify(SourceFlags),
     Playground(PlaygroundOptions),
     Workload(WorkloadOptions),
-    /// Prints the files that a package needs. The help does not show this command.
+    /// Prints manual pages and shell completions for packaging. Hidden from the help.
     Generate(Vec<String>),
 }
 
@@ -132,7 +132,7 @@ fn check_sessions(sessions: usize) -> anyhow::Result<()> {
 }
 
 impl SourceFlags {
-    /// Moves the values of `-from` to the flags that say the same. Only addresses of pumps stay.
+    /// Moves each value of `-from` to the equivalent specific flag. Only pump addresses remain in `from`.
     fn sorted(mut self) -> anyhow::Result<Self> {
         let named = NamedSources::parse(&self.from)?;
         ensure!(
@@ -167,7 +167,7 @@ impl SourceFlags {
         }
     }
 
-    /// The running pumps to ask. Without an address, these are all registered ones.
+    /// The running pumps to ask. If no address is given, all registered pumps.
     fn running(&self) -> anyhow::Result<RunningPumps> {
         match self.from.as_slice() {
             [] => Ok(RunningPumps::Registered),

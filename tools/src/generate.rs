@@ -1,6 +1,6 @@
 //! `tools generate`: prints the manual pages and the shell completions of all programs, for packages.
 //!
-//! - `tools generate` lists what there is, one `KIND NAME` a line;
+//! - `tools generate` lists the available files, one `KIND NAME` per line;
 //! - `tools generate KIND NAME` prints one file, for example `tools generate man reparo-undo` or
 //!   `tools generate bash pump`.
 

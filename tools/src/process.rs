@@ -12,8 +12,8 @@ use crate::ctl;
 
 /// Runs one command of `tools`, and returns the exit code of the process. `args` is the command line without the program's name.
 ///
-/// `tools pump …` is the program pump, and so are `drainer`, `reparo` and `binlogctl`. So the playground needs one executable, and a build for it
-/// links only once.
+/// `tools pump …` runs the pump, and likewise for `drainer`, `reparo` and `binlogctl`. So the playground needs only one
+/// executable, and building it takes only one link step.
 pub fn main(mut args: Vec<OsString>) -> ExitCode {
     let program: Option<fn(Vec<OsString>) -> ExitCode> = match args.first().and_then(|word| word.to_str()) {
         Some("pump") => Some(binlog_server::main),

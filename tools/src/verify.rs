@@ -8,7 +8,7 @@ use binlog_types::{CommitTs, GapReason, Range};
 
 use crate::stdout;
 
-/// Reads all of each store, and prints what is corrupt or missing. A store is given as the data directory of a stopped pump.
+/// Reads each store in full, and prints what is corrupt or missing. `stores` are the data directories of stopped pumps.
 ///
 /// # Errors
 /// If something is corrupt or missing, or if a store cannot be opened.
@@ -44,7 +44,7 @@ pub fn run(stores: &[PathBuf]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Describes a range in words, without the ends that it does not have.
+/// Formats a range, omitting its end if it is open-ended.
 fn place(range: Range) -> String {
     match (range.after, range.through) {
         (CommitTs::ZERO, CommitTs::MAX) => "everywhere".to_owned(),

@@ -13,8 +13,8 @@ use super::Config;
 /// A command never waits longer than this for the log.
 const LOG_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Runs a command that changes the cluster, and logs how it begins and ends. If the log cannot be written, the command runs all the same, and standard
-/// error says so.
+/// Runs a command that changes the cluster, and records its start and result in the action log. If the log cannot be
+/// written, the command still runs, and a warning goes to standard error.
 pub(super) async fn run_logged(
     registry: &Registry,
     config: &Config,
@@ -26,7 +26,7 @@ pub(super) async fn run_logged(
     if let Ok(commit_ts) = config.commit_ts.parse().map(CommitTs::new) {
         action.set_range(Range { after: commit_ts.ts().prev().into(), through: commit_ts });
     }
-    // If this fails, the second attempt reports it.
+    // Ignore a failure here. The final `log` call rewrites the entry, and reports its own failure.
     let _ = log(registry, &action).await;
     let signal = async {
         match shutdown_signal().await {

@@ -66,7 +66,7 @@ const CLUSTER: Group = Group::new(
     ],
 );
 
-/// Flags from before `-from`, and the original's way to name a command.
+/// Legacy flags: those that `-from` replaces, and the original's `-cmd`.
 const OLDER_NAMES: Group = Group::new(
     "Older names",
     &[
@@ -173,7 +173,7 @@ impl Default for Config {
     }
 }
 
-/// Lets a command stand alone at the start of the command line, without `-cmd`.
+/// Rewrites `binlogctl COMMAND` to `binlogctl -cmd COMMAND`.
 ///
 /// # Errors
 /// The text to show, if there is no such command.
@@ -201,7 +201,7 @@ impl Config {
     /// Finds out which cluster the flags name, and checks the addresses and the TLS files.
     ///
     /// # Errors
-    /// A text that says what is wrong, as the original words it.
+    /// A message for the user. It uses the original's wording where the original has the same check.
     pub fn resolve_cluster(&mut self) -> Result<(), String> {
         if !self.from.is_empty() {
             if !(self.pd_urls.is_empty() && self.cluster_dir.is_empty()) {
@@ -228,7 +228,7 @@ impl Config {
         Ok(())
     }
 
-    /// Prints times in the zone of `-time-zone`, or else in that of this machine.
+    /// Sets the time zone for output: `-time-zone`, or this machine's zone by default.
     pub(crate) fn set_output_zone(&self) -> anyhow::Result<()> {
         let zone = match self.time_zone.as_str() {
             "" => TimeZone::system(),
@@ -241,7 +241,7 @@ impl Config {
     /// PD's URLs. A `host:port` without a scheme gets `https` if TLS is set, or else `http`.
     ///
     /// # Errors
-    /// A text that says what is wrong with one of them, as the original words it.
+    /// If a URL is invalid. The message uses the original's wording.
     pub(crate) fn urls(&self) -> Result<Vec<String>, String> {
         normalize_pd_urls(&self.pd_urls, Some(self.tls.is_on()))
     }

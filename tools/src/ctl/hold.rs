@@ -1,4 +1,4 @@
-//! `hold` and `release`: keep everything that a recovery may need, and end that again.
+//! `hold` suspends GC in the pumps and in TiKV, to keep everything that a recovery may need. `release` ends the hold.
 
 use std::io::Write as _;
 use std::time::Duration;
@@ -13,9 +13,9 @@ use futures::future::join_all;
 
 use super::{Config, nodes};
 
-/// The name of the hold among the services that keep old versions in TiKV.
+/// The service id under which the hold registers its service safe point at PD.
 const SERVICE: &str = "binlogctl-hold";
-/// `hold` proposes to look for the accident in this time.
+/// How far back the `reparo activity` command that `hold` suggests looks for the accident.
 const LIKELY_AGE_MILLIS: u64 = 3_600_000;
 
 /// What a command did and could not do, and what the operator should do next.
@@ -54,8 +54,8 @@ pub(super) fn length(config: &Config) -> anyhow::Result<Duration> {
     })
 }
 
-/// Keeps all binlogs and TiKV's old versions for the time `-for`. With `-pause-drainers`, also pauses the drainers. A part that fails does not
-/// prevent the others. An earlier hold that lasts longer keeps its end, also if it is of somebody else.
+/// Keeps all binlogs and TiKV's old versions for the time `-for`. With `-pause-drainers`, also pauses the drainers. If
+/// one step fails, the others still run. An existing hold is never shortened, whoever owns it.
 pub(super) async fn hold(
     registry: &Registry,
     config: &Config,
@@ -77,7 +77,7 @@ pub(super) async fn hold(
             return Ok(report);
         }
     };
-    // Without an oracle, the clock of this machine has to do.
+    // If the oracle does not answer, fall back to the local clock.
     let now = now.unwrap_or_else(|| Ts::compose(clock.unix_millis(), 0));
     let length_millis = u64::try_from(length.as_millis()).unwrap_or(u64::MAX);
     let requested_end = Ts::compose(now.physical().saturating_add(length_millis), 0);
@@ -134,7 +134,7 @@ fn time_left(hold: &Hold, now: Ts) -> Duration {
     Duration::from_millis(hold.end_ts.physical().saturating_sub(now.physical()))
 }
 
-/// Ends the hold of the person who runs this, or with `-force` that of everybody. Names the drainers that are still paused.
+/// Ends the current user's hold, or all holds with `-force`. Reports the drainers that are still paused.
 pub(super) async fn release(
     registry: &Registry,
     config: &Config,
@@ -144,7 +144,7 @@ pub(super) async fn release(
     let (now, name) = (Ts::compose(clock.unix_millis(), 0), operator_name());
     let earlier = match registry.hold().await {
         Ok(hold) => hold.unwrap_or_default(),
-        // The release replaces it.
+        // The release overwrites the invalid entry.
         Err(Error::InvalidEntry { .. }) => Hold::default(),
         Err(error) => bail!("the hold stays until its end: {error}"),
     };
@@ -170,7 +170,7 @@ pub(super) async fn release(
             report.failures.push(format!("TiKV keeps old versions until the end of the hold: {error:#}"));
         }
     }
-    // The others may need the drainers to stay paused.
+    // While other holds are active, do not suggest restarting the drainers.
     let paused_drainers = if hold.is_active(now) { Vec::new() } else { hold.paused_drainers };
     for id in paused_drainers {
         let place = match registry.get(NodeKind::Drainer, &id).await {
@@ -194,7 +194,7 @@ async fn connect(config: &Config) -> anyhow::Result<(Oracle, Option<PdClient>)> 
     Ok((pd.oracle(), Some(pd)))
 }
 
-/// Lets TiKV delete old versions after the end of `hold`. True if that is now.
+/// Shortens TiKV's service safe point to the end of `hold`. If the hold has ended, removes it and returns true.
 async fn release_old_versions(config: &Config, hold: &Hold, now: Ts) -> anyhow::Result<bool> {
     if !config.cluster_dir.is_empty() {
         return Ok(false);
@@ -208,7 +208,7 @@ async fn release_old_versions(config: &Config, hold: &Hold, now: Ts) -> anyhow::
     Ok(true)
 }
 
-/// Pauses all drainers that are online. Returns all that are paused now.
+/// Pauses all drainers that are online. Returns them together with the drainers that were already paused or pausing.
 async fn pause_drainers(registry: &Registry, config: &Config, report: &mut Report) -> Vec<NodeId> {
     let drainers = match registry.list_readable(NodeKind::Drainer).await {
         Ok(drainers) => drainers,
@@ -226,7 +226,7 @@ async fn pause_drainers(registry: &Registry, config: &Config, report: &mut Repor
         .filter(|drainer| is_pausing(drainer))
         .map(|drainer| drainer.node_id.clone())
         .collect();
-    // Ask all at once: a dead drainer takes ten seconds.
+    // Send the requests concurrently, because a dead drainer takes ten seconds to time out.
     let online = drainers.into_iter().filter(|drainer| drainer.state == NodeState::Online);
     let replies = join_all(online.map(async |drainer| {
         let path = format!("/state/{}/pause", drainer.node_id);

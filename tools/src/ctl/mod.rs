@@ -39,7 +39,7 @@ pub async fn run(config: &Config, clock: &ClockHandle) -> anyhow::Result<()> {
         "update-pump" | "update-drainer" | "pause-pump" | "pause-drainer" | "offline-pump"
         | "offline-drainer" | "skip" | "hold" | "release" => {
             if config.cmd == "hold" {
-                // The action log has no commands that cannot begin.
+                // Validate `-for` first, so that an invalid command does not reach the action log.
                 hold::length(config)?;
             }
             let registry = registry(config).await?;

@@ -43,8 +43,8 @@ pub(super) async fn list(
     Ok(())
 }
 
-/// The seconds since a node that should run has updated its entry. None: it is up to date. Entries of the original do not expire, so a
-/// killed node stays online there.
+/// Returns the age in seconds of a stale entry. `None` if the entry is fresh, or the node is not supposed to be
+/// running. The original's entries never expire, so a killed node still appears online.
 fn silent_for(node: &NodeStatus, now_millis: u64) -> Option<u64> {
     let works = matches!(node.state, NodeState::Online | NodeState::Pausing | NodeState::Closing);
     let silence = now_millis.saturating_sub(Ts::new(u64::try_from(node.update_ts).unwrap_or(0)).physical());
@@ -93,7 +93,7 @@ struct Answer {
     code: i64,
 }
 
-/// Asks a node to pause or close. A refusal is an error, unlike in the original, which does not read the answer.
+/// Asks a node to pause or close. Fails if the node refuses. The original ignores the node's answer.
 pub(super) async fn act(
     registry: &Registry,
     kind: NodeKind,

@@ -40,7 +40,7 @@ pub struct DumpOptions {
 /// Prints the records to stdout.
 ///
 /// # Errors
-/// If the range cannot be read or the output cannot be written. It is no error if the reader of the output ends early (`| head`).
+/// If the range cannot be read or the output cannot be written. A broken pipe (`| head`) is not an error.
 pub async fn run(options: &DumpOptions) -> anyhow::Result<()> {
     let mut printer = Printer::new(BufWriter::new(io::stdout()), options.style, options.limit);
     let dumped = dump(options, &mut printer).await;
@@ -65,7 +65,7 @@ async fn dump<W: Write>(options: &DumpOptions, printer: &mut Printer<W>) -> anyh
     let asked =
         Range { after: bounds.after, through: bounds.through.unwrap_or_else(|| input.newest_commit_ts()) };
     input.notes(asked).iter().for_each(|note| say(note));
-    // Without a start, the user wants everything there is, so purged binlogs are no error.
+    // Without a start, the user wants everything there is, so purged binlogs are not an error.
     let (range, gaps) = input.check(asked, settings.allow_gaps || bounds.after.raw() == 0)?;
     for gap in gaps {
         say(&format!("GAP: {gap}"));
@@ -170,7 +170,8 @@ impl<W: Write> Printer<W> {
             Event::Transaction(txn) => Some(RecordId { commit_ts: txn.commit_ts, start_ts: txn.start_ts }),
             Event::Ddl(_) => None,
         };
-        // The filter can remove the last rows of a transaction. Then the next event shows that it has ended.
+        // The filter may remove a transaction's last chunk. In that case, count the transaction when a different event
+        // arrives.
         let unfinished = self.unfinished.take();
         if unfinished.is_some() && unfinished != id && self.count().is_done() {
             return Ok(Flow::Done);

@@ -48,7 +48,7 @@ impl fmt::Display for Comparison {
     }
 }
 
-/// Reads the tables of `snapshot` from a SQLite file.
+/// Compares the tables of `snapshot` with those in the SQLite file at `path`.
 pub(crate) async fn compare(path: &Path, snapshot: &Snapshot) -> anyhow::Result<Comparison> {
     let options = SqliteConnectOptions::new()
         .filename(path)

@@ -1,10 +1,10 @@
-//! `tools playground`: plays a whole setup on one machine, with an accident and a restore.
+//! `tools playground`: runs a demo cluster on one machine, with an accident and a restore.
 //!
 //! 1. Two pumps store the binlogs of a made-up bank. A drainer replicates them to SQLite.
 //! 2. Somebody deletes all accounts and drops the database. The drainer replicates that, too.
-//! 3. `reparo` restores the database to the moment before, and to an earlier one. Checksums of all rows prove both.
+//! 3. `reparo` writes an undo script, and restores the state before the accident. Row checksums verify the restore.
 //!
-//! The programs run as child processes. They end with this one, unless `--keep` is given.
+//! The programs run as child processes. They are stopped when the playground exits, unless `-keep` is given.
 
 mod compare;
 mod nodes;
@@ -37,7 +37,7 @@ pub struct PlaygroundOptions {
 /// Plays the demo, and stops all its programs at the end, also after an error or a signal.
 ///
 /// # Errors
-/// If a program fails, if a step takes too long, or if a restored table has other rows than it should.
+/// If a program fails, if a step takes too long, or if a restored table differs from the expected rows.
 pub async fn run(options: PlaygroundOptions) -> anyhow::Result<()> {
     let paths = PlaygroundPaths::prepare(&options)?;
     let mut nodes = Nodes::default();

@@ -10,7 +10,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, Command};
 
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
-/// Lines of the log that are shown if its program fails.
+/// How many lines from the end of a program's log are shown if the program fails.
 const LOG_TAIL: usize = 15;
 
 /// A running program.
@@ -43,7 +43,8 @@ impl Nodes {
             .stdin(Stdio::null())
             .stdout(out)
             .stderr(err)
-            // Ctrl-C stops this program only. It then stops the others, in order.
+            // Use a separate process group, so that Ctrl-C reaches only the playground. It then stops the children in
+            // order.
             .process_group(0)
             .kill_on_drop(true)
             .spawn()

@@ -64,7 +64,7 @@ fn empty_dir(dir: &Path) -> anyhow::Result<PathBuf> {
     dir.canonicalize().with_context(|| format!("resolve {}", dir.display()))
 }
 
-/// Finds ports that are free now. Holds each until the last is found, so that they differ.
+/// Finds ports that are free now. Keeps all listeners open until the end, so that the ports are distinct.
 fn free_ports(count: usize) -> anyhow::Result<Vec<u16>> {
     let listeners: Vec<TcpListener> = (0..count)
         .map(|_| TcpListener::bind("127.0.0.1:0"))

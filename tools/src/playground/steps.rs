@@ -162,7 +162,7 @@ async fn run_command(paths: &PlaygroundPaths, args: &[&str]) -> anyhow::Result<(
     let command = Command::new(&paths.executable)
         .args(args)
         .current_dir(&paths.dir)
-        // Leave out the log.
+        // Hide reparo's info logs.
         .env("Reparo_L", "warn")
         .stdin(Stdio::null())
         .kill_on_drop(true)
