@@ -1,13 +1,13 @@
-//! Parses the text of a DDL, to find what its DDL job does not tell.
+//! Parses the text of a DDL for details that its DDL job omits.
 
 use crate::sql::{Token, tokens};
 
 /// One `[db.]a TO [db.]b` of a RENAME TABLE.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Rename {
-    /// The database before the old name, if given.
+    /// The database that qualifies the old name, if any.
     pub(crate) from_database: Option<String>,
-    /// The database before the new name, if given.
+    /// The database that qualifies the new name, if any.
     pub(crate) to_database: Option<String>,
     /// The new name.
     pub(crate) to: String,

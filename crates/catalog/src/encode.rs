@@ -1,4 +1,4 @@
-//! Encodes rows and transactions as TiDB writes them into binlogs. For programs without TiDB, and tests.
+//! Encodes rows and transactions as TiDB does in binlogs. Used by tests and by programs that simulate TiDB.
 
 use binlog_proto::binlog::{MutationType, PrewriteValue, TableMutation};
 use binlog_types::{SchemaVersion, TableId};
@@ -20,8 +20,7 @@ pub enum Mutation {
     Delete(Bytes),
 }
 
-/// Encodes an inserted row. `row_id` is TiDB's hidden row id, which only tables without a clustered primary
-/// key store.
+/// Encodes an inserted row. `row_id` is TiDB's hidden row id. It is ignored if the table has a clustered primary key.
 ///
 /// # Errors
 /// When the number of values differs from the number of columns, a NOT NULL column has no value, or a value
@@ -165,8 +164,8 @@ fn checked_value<'a>(column: &Column, value: Option<&'a Value>) -> Result<&'a Va
     }
 }
 
-/// Writes the row's handle, by which TiKV finds the row. Returns the offsets of the columns whose values are
-/// in the handle. The row then omits these columns.
+/// Writes the row's handle (its key in TiKV). Returns the offsets of the columns that can be restored from the handle.
+/// The encoded row omits these columns.
 fn write_handle(table: &Table, row_id: i64, row: &Row, out: &mut Vec<u8>) -> Result<Vec<usize>, Error> {
     let primary = table.primary_key().filter(|_| table.pk_is_handle || table.is_common_handle);
     let Some(primary) = primary else {

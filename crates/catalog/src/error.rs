@@ -22,8 +22,8 @@ pub enum Error {
         /// What is wrong with the value.
         source: CodecError,
     },
-    /// A row of a record cannot be decoded. None of the transaction's rows were returned before, except those
-    /// in earlier chunks of a large transaction.
+    /// A row of a record cannot be decoded. No rows of the transaction have been returned, except for earlier chunks of
+    /// a large transaction.
     #[error("record with commit_ts {commit_ts}: table {table}: {what}: {source}")]
     Record {
         /// The record's commit_ts.

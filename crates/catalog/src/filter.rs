@@ -2,8 +2,8 @@
 
 use regex::{Regex, RegexBuilder};
 
-/// The system databases: those of TiDB, and those in which drainer and reparo save their progress and dropped
-/// tables in a destination. If replicated to another cluster, they would look like progress made there.
+/// The system databases: TiDB's own, and the ones where drainer and reparo keep progress and dropped tables. If that
+/// progress were replicated, another cluster would mistake it for its own.
 pub const SYSTEM_SCHEMAS: [&str; 8] = [
     "mysql",
     "sys",
@@ -122,8 +122,8 @@ impl TableFilter {
         &self.lists
     }
 
-    /// Like [`TableFilter::new`], but also ignores all [`SYSTEM_SCHEMAS`] that no `do` list names. Without
-    /// this, rows of TiDB's own tables would pass, because pumps receive these, too.
+    /// Like [`TableFilter::new`], but also ignores the [`SYSTEM_SCHEMAS`], unless a `do` list names them. This is
+    /// needed because pumps also receive the rows of TiDB's system tables.
     ///
     /// # Errors
     /// When a regular expression is invalid.
@@ -141,7 +141,7 @@ impl TableFilter {
         Self::new(do_dbs, do_tables, &ignore_dbs, ignore_tables)
     }
 
-    /// Returns the filter without these tables.
+    /// Adds `tables` to the filter's `ignore` list.
     ///
     /// # Errors
     /// When a name begins with `~`, and the rest is not a regular expression.
@@ -151,7 +151,7 @@ impl TableFilter {
         Self::new(&do_dbs, &do_tables, &ignore_dbs, &ignore_tables)
     }
 
-    /// Whether the database itself passes the filter, or one of its tables may.
+    /// Whether the filter allows the database, or might allow one of its tables.
     pub fn needs_database(&self, schema: &str) -> bool {
         let db = |list: &[Regex]| list.iter().any(|r| r.is_match(schema));
         self.allows(schema, "")

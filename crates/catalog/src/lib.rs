@@ -1,5 +1,4 @@
-//! Decodes TiDB's binlogs into row changes and schema changes. For this, keeps the history of all table
-//! definitions. Does no I/O.
+//! Decodes TiDB's binlogs into row changes and schema changes, using the history of all table definitions. Does no I/O.
 //!
 //! - [`Interpreter`] turns records of the stream into [`Event`]s. Drainer, reparo and tools read these.
 //! - [`SchemaHistory`] holds schema objects by version. [`meta`] reads and writes them as TiDB stores them in

@@ -1,7 +1,7 @@
 //! Splits SQL into tokens, to find keywords and names in a statement.
 //!
-//! Comments are read as TiDB reads them. It executes the text in `/*! … */` and `/*T! … */`, so that this text is
-//! part of the statement. All other comments are skipped, also hints.
+//! Comments are handled as in TiDB: the text in `/*! … */` and `/*T! … */` is part of the statement. All other
+//! comments, including optimizer hints, are skipped.
 
 use std::borrow::Cow;
 
@@ -25,14 +25,14 @@ pub enum TokenKind {
 pub struct Token<'a> {
     /// Its kind.
     pub kind: TokenKind,
-    /// The token as the statement has it, with its quotes.
+    /// The token's source text, including any quotes.
     pub text: &'a str,
     /// The offset of its first byte in the statement.
     pub start: usize,
 }
 
 impl Token<'_> {
-    /// The offset behind its last byte.
+    /// The offset just past its last byte.
     pub fn end(&self) -> usize {
         self.start + self.text.len()
     }
@@ -60,7 +60,7 @@ impl Token<'_> {
     }
 }
 
-/// Splits a statement into tokens. Never fails: an unclosed quote or comment ends with the text.
+/// Splits a statement into tokens. Never fails: an unclosed quote or comment extends to the end of `sql`.
 ///
 /// ```
 /// use binlog_catalog::sql::tokens;
@@ -72,8 +72,8 @@ pub fn tokens(sql: &str) -> impl Iterator<Item = Token<'_>> {
     Tokens { sql, offset: 0, in_executed_comment: false }
 }
 
-/// Returns a statement for an error or the log. If values of rows are hidden ([`binlog_types::hide_values`]), only its start is left, up to the first
-/// value. DDL has no values of rows.
+/// Prepares a statement for an error message or the log. If row values are hidden ([`binlog_types::hide_values`]), cuts
+/// the statement off at its first literal. DDL is never cut, because it contains no row values.
 pub fn statement_for_message(sql: &str) -> Cow<'_, str> {
     if hides_values() { start_without_values(sql) } else { Cow::Borrowed(sql) }
 }
@@ -165,9 +165,10 @@ fn comment_length(rest: &str) -> usize {
     inside.find("*/").map_or(rest.len(), |end| end + 4)
 }
 
-/// Returns the length of `/*!40101` or `/*T![feature,feature]`. `None`: TiDB does not execute the comment.
+/// Returns the length of an executable comment's opener, such as `/*!40101` or `/*T![feature,feature]`; `None` for an
+/// ordinary comment.
 ///
-/// TiDB skips the comment if it does not know a feature. In its own binlogs, it knows all of them.
+/// TiDB skips comments with unknown features. We need no such check, because TiDB wrote these statements itself.
 fn executed_comment_start(comment: &str) -> Option<usize> {
     if let Some(inside) = comment.strip_prefix("/*T!") {
         let features = inside.strip_prefix('[').and_then(|list| list.split_once(']'));

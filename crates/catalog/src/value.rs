@@ -30,7 +30,7 @@ pub enum Value {
     Time {
         /// Which of the three.
         kind: TimeKind,
-        /// The time as [`PackedTime`] packs it. Packed times sort like the times.
+        /// The time in the format of [`PackedTime`]. Packed values sort chronologically.
         packed: u64,
         /// Digits of the fraction of a second, 0 to 6.
         fsp: u8,

@@ -40,7 +40,7 @@ pub enum Datum {
         /// The digits in MySQL's binary form, see [`decode_decimal`](super::decode_decimal).
         digits: Bytes,
     },
-    /// TIME in nanoseconds, if TiDB wrote it with TIME's own flag. Otherwise, it is an `Int`.
+    /// TIME in nanoseconds, if TiDB wrote it with the `DURATION` flag. Otherwise a TIME decodes as `Int`.
     Duration(i64),
     /// Text or bytes.
     Bytes(Bytes),
@@ -93,7 +93,7 @@ impl Datum {
         Self::decode(reader).map(drop)
     }
 
-    /// Encodes the datum as in rows. TiDB's keys use other encodings, which sort like the values.
+    /// Encodes the datum in the row encoding, which differs from the order-preserving encoding of keys.
     pub fn encode(&self, out: &mut impl BufMut) {
         match self {
             Datum::Null => out.put_u8(NIL),
@@ -144,7 +144,7 @@ fn decode_sortable_int(reader: &mut Reader) -> Result<i64, CodecError> {
     Ok((u64::from_be_bytes(reader.array()?) ^ SIGN) as i64)
 }
 
-/// Decodes a float from the form whose bits sort like the numbers.
+/// Decodes a float from its order-preserving (memcomparable) encoding.
 pub(crate) fn decode_sortable_float(bits: u64) -> f64 {
     f64::from_bits(if bits & SIGN != 0 { bits & !SIGN } else { !bits })
 }

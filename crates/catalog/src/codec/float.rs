@@ -1,7 +1,7 @@
 //! Prints floating-point numbers as MySQL does, and as TiDB does in JSON.
 
-/// Prints a number as MySQL does: in plain digits from 1e-15 to 1e15, otherwise with an exponent, as in
-/// `1.5e20`. `shortest` is the text with the exponent.
+/// Picks the notation as MySQL does: `plain` for 0 and for magnitudes from 1e-15 to below 1e15, otherwise `shortest`,
+/// the scientific notation (`1.5e20`).
 fn plain_or_scientific(magnitude: f64, shortest: String, plain: impl Fn() -> String) -> String {
     if magnitude != 0.0 && !(1e-15..1e15).contains(&magnitude) { shortest } else { plain() }
 }
@@ -22,7 +22,7 @@ pub fn float_text(value: f64, single: bool, decimals: Option<u8>) -> String {
     }
 }
 
-/// Prints a number in JSON: plain digits from 1e-6 to 1e21, and otherwise `1e+21`.
+/// Prints a JSON number. Magnitudes outside `1e-6..1e21`, except 0, use scientific notation, such as `1e+21`.
 pub fn json_number_text(value: f64) -> String {
     let magnitude = value.abs();
     if magnitude == 0.0 || (1e-6..1e21).contains(&magnitude) {

@@ -235,7 +235,7 @@ fn write_container(type_code: u8, body: &[u8], depth: usize, out: &mut Out<'_>) 
         let tp = *body.get(entry).ok_or_else(|| invalid("cut off"))?;
         let start = if tp == LITERAL { entry + 1 } else { u32_at(body, entry + 1)? };
         let value = body.get(start..).ok_or_else(|| invalid("a value starts outside the body"))?;
-        // Values start after the entries. This also ends the decoding if corrupt offsets form a circle.
+        // Values must start after the entries. This check also prevents cycles through corrupt offsets.
         if tp != LITERAL && start < values + count * VALUE_ENTRY {
             return Err(invalid("a value overlaps the entries"));
         }

@@ -141,7 +141,7 @@ impl PackedTime {
         Self::of_seconds(self.seconds()? + 1, 0)
     }
 
-    /// Prints `YYYY-MM-DD`, and unless it is a DATE, also ` hh:mm:ss` with `fsp` digits of a fraction.
+    /// Prints `YYYY-MM-DD` for a DATE, otherwise `YYYY-MM-DD hh:mm:ss` with `fsp` fractional digits.
     pub fn text(&self, kind: TimeKind, fsp: u8) -> String {
         let mut text = format!("{:04}-{:02}-{:02}", self.year, self.month, self.day);
         if kind != TimeKind::Date {
@@ -184,7 +184,7 @@ pub struct Duration {
 }
 
 impl Duration {
-    /// Prints `[-]hh:mm:ss` with `fsp` digits of a fraction. The hours may exceed 24.
+    /// Prints `[-]hh:mm:ss` with `fsp` fractional digits. The hours may exceed 24.
     pub fn text(self, fsp: u8) -> String {
         let micros = self.nanos.unsigned_abs() / 1000;
         let seconds = micros / 1_000_000;

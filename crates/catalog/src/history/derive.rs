@@ -1,4 +1,4 @@
-//! Finds the tables that a DDL job changed but does not describe, from the schema history before the job.
+//! Some DDL jobs change tables without including their definitions. Derives these from the schema history.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ pub(super) fn needs_history(job: &Job) -> bool {
 }
 
 impl SchemaHistory {
-    /// Finds these tables for all waiting jobs whose versions the history already covers, from old to new.
+    /// Derives the missing tables of each pending job, oldest first, as far as the history is complete.
     pub(super) fn derive(&mut self) {
         let ready = self.jobs_to_derive.iter().take_while(|job| job.version <= self.complete).count();
         for job in self.jobs_to_derive.drain(..ready).collect::<Vec<_>>() {
@@ -71,8 +71,8 @@ impl SchemaHistory {
             Some((id, (parent_id, plain))) => {
                 vec![self.put_derived(id, job.version, parent_id, Some((*plain).clone()))]
             }
-            // The history starts too late for one of the tables. Use the plain table if it was read from TiKV
-            // at this version.
+            // The history lacks one of the tables before the exchange. Fall back to the plain table as it was read from
+            // TiKV at this version, if it was.
             None => {
                 let read = |versions: &Versions<Table>| {
                     versions.get(&job.version).is_some_and(|version| version.value.is_some())
@@ -104,7 +104,7 @@ impl SchemaHistory {
         tables.into_iter().map(put).collect()
     }
 
-    /// RENAME TABLES: the job describes the tables, but not their new databases. Adds these.
+    /// RENAME TABLES: fills in the new database of each table, which the job's table definitions lack.
     fn derive_rename(&mut self, job: &Job) -> Vec<TableId> {
         let described: Vec<TableId> = job.described_tables.iter().copied().map(TableId).collect();
         let databases = self.rename_databases(job, &described);
@@ -118,15 +118,15 @@ impl SchemaHistory {
         Vec::new()
     }
 
-    /// The database of each renamed table after the job; `None` if unknown. A job names one pair of (old,
-    /// new) databases for each rename.
+    /// The new database of each renamed table; `None` if unknown. `job.involved_names` has two entries per rename: the
+    /// old name, then the new one.
     fn rename_databases(&self, job: &Job, described: &[TableId]) -> Vec<Option<i64>> {
         let named = |name: &str| self.database_named(name, job.version);
         if job.involved_names.len() == 2 * described.len() {
             return job.involved_names.chunks(2).map(|pair| named(&pair.last()?.0)).collect();
         }
-        // Jobs of older TiDB versions lack the databases, so take them from the statement. A name without a
-        // database belongs to the session's database. That is the old database of the first such table.
+        // Jobs of older TiDB versions lack the databases, so parse the statement. Unqualified names refer to the
+        // session's database. Infer it from the first table whose old name is unqualified.
         let renames = renames(&job.query);
         let in_order = renames.len() == described.len();
         let session = described.iter().zip(&renames).enumerate().find_map(|(at, (id, rename))| {

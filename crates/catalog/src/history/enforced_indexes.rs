@@ -9,8 +9,7 @@ use binlog_types::{SchemaVersion, TableId};
 use crate::meta::EnforcedIndexes;
 use crate::{Error, Table};
 
-/// The steps of running DDLs, by table and schema version. A step counts only until the table has a later
-/// version.
+/// The steps of running DDLs, by table and schema version. A later version of the table supersedes its earlier steps.
 #[derive(Debug, Default)]
 pub(super) struct EnforcedHistory(HashMap<TableId, BTreeMap<SchemaVersion, Vec<Step>>>);
 
@@ -53,7 +52,8 @@ impl EnforcedHistory {
         (!unenforced.is_empty()).then_some((*last, unenforced))
     }
 
-    /// Deletes each table's steps before its newest one at or below `below`, and all steps of dropped tables.
+    /// Deletes all steps of dropped tables. For other tables, keeps the newest step at or below `below` and all later
+    /// steps.
     pub(super) fn forget(&mut self, below: SchemaVersion, is_there: impl Fn(TableId) -> bool) {
         self.0.retain(|id, steps| {
             if let Some((&newest, _)) = steps.range(..=below).next_back() {

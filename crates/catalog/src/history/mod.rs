@@ -35,7 +35,7 @@ pub struct SchemaHistory {
     jobs: HashMap<JobId, Arc<Job>>,
     /// Jobs that cannot be parsed, and why. This is an error only if the stream contains the job's DDL.
     unreadable: HashMap<JobId, String>,
-    /// Jobs that changed tables without describing them. These still have to be found in the history.
+    /// Jobs that changed tables without including their definitions, and that `derive` has not processed yet.
     jobs_to_derive: Vec<Arc<Job>>,
     /// The tables that each job changed but does not describe.
     derived: HashMap<JobId, Vec<TableId>>,
@@ -115,8 +115,8 @@ impl SchemaHistory {
         newest(self.tables.get(&id)?, version)?.value.clone()
     }
 
-    /// When the table got another name, database or key, as TSOs; 0 if a time is not known. Creating the table does
-    /// not count.
+    /// The TSOs at which the table's name, database or key changed; 0 for an unknown time. Excludes the table's
+    /// creation.
     pub fn identity_changes(&self, id: TableId) -> Vec<u64> {
         let identity = |table: &Table| {
             let key = table.key_columns().unwrap_or_default();
@@ -178,8 +178,7 @@ impl SchemaHistory {
         names
     }
 
-    /// Deletes what no record above schema version `below` needs: older versions, dropped objects, and DDL
-    /// jobs.
+    /// Deletes the versions, dropped objects and DDL jobs that records above schema version `below` do not need.
     ///
     /// Keeps the last version of dropped databases and of the tables that were dropped with them. FLASHBACK
     /// DATABASE restores these tables, and its job does not describe them.
@@ -220,9 +219,8 @@ impl SchemaHistory {
         }
     }
 
-    /// The unique indexes of a table that a running DDL no longer enforces, and the schema version of the
-    /// DDL's last step; `None` if all are enforced. Considers only steps for which `applies(version,
-    /// finished_ts)` is true.
+    /// Returns the schema version of a running DDL's last step, and the ids of the unique indexes that TiDB no longer
+    /// enforces; `None` if all are enforced. Considers only steps for which `applies(version, finished_ts)` is true.
     pub(crate) fn unenforced(
         &self,
         table: &Table,
@@ -272,7 +270,7 @@ impl SchemaHistory {
         self.tables.get(&id)?.get(&version)
     }
 
-    /// The table's entry at `version`, which may say that it was dropped.
+    /// The table's newest entry at or below `version`. The entry may mark a drop.
     pub(crate) fn table_entry_at(&self, id: TableId, version: SchemaVersion) -> Option<&Version<Table>> {
         newest(self.tables.get(&id)?, version)
     }
@@ -291,8 +289,8 @@ impl SchemaHistory {
     }
 }
 
-/// A key that is equal for two copies of the same version of an object. For enforced indexes, it includes the
-/// JSON: they are read while a DDL is running, so each pump may see a different set, and all sets count.
+/// A key for deduplicating schema objects. For enforced indexes, the key includes the JSON: pumps read them during a
+/// DDL and may see different sets, all of which must be kept.
 pub fn object_key(object: &SchemaObject) -> (i64, i32, i64, Bytes) {
     let is_step = object.kind == ObjectKind::EnforcedIndexes as i32;
     let json = if is_step { object.json.clone() } else { Bytes::new() };
@@ -330,9 +328,8 @@ pub fn same_object(a: &SchemaObject, b: &SchemaObject) -> bool {
     }
 }
 
-/// Whether this version of an object is from before a reader's start. The reader starts at schema version
-/// `version`, or at `ts` if it is not 0. Of the versions before its start, it needs only the newest. Returns
-/// false if unknown.
+/// Whether this version of an object predates a reader's start; false if unknown. The start is schema version
+/// `version`, or `ts` if `ts` is not 0. The reader needs only the newest such version of each object.
 pub fn precedes_start(object: &SchemaObject, version: SchemaVersion, ts: CommitTs) -> bool {
     // A cancelled job has no version, so only its `finished_ts` counts. For other objects, version 0 means a
     // snapshot from before the first version.
@@ -358,7 +355,7 @@ fn conflict(kind: &'static str, object: &SchemaObject) -> Error {
     Error::Conflict { kind, id: object.id, version: object.schema_version }
 }
 
-/// Compares what this program uses of two objects. The rest of their JSON, such as counters, may differ.
+/// Compares only the fields that this program uses. The rest of the JSON, such as counters, may differ.
 trait SameContent {
     fn has_same_content(&self, other: &Self) -> bool;
 }
@@ -383,8 +380,8 @@ impl SameContent for Table {
 
 /// Adds a version of an object.
 ///
-/// Version 0 is a snapshot. If two snapshots differ, the older one is kept, whichever comes first. What
-/// changed between them has versions of its own.
+/// Version 0 is a snapshot. If two snapshots differ, keeps the older one, regardless of insertion order. The changes
+/// between the two snapshots are stored as separate versions.
 fn insert_version<T: SameContent + std::fmt::Debug>(
     versions: &mut Versions<T>,
     version: SchemaVersion,

@@ -16,7 +16,7 @@ use crate::history::Version;
 use crate::meta::{Job, job_type};
 use crate::{SchemaChange, SchemaHistory, Table, TableRef};
 
-/// Whether jobs of this kind change nothing that exists in a destination.
+/// Whether jobs of this kind affect only TiDB-specific features, which a destination does not have.
 fn affects_only_tidb(job_type: u8) -> bool {
     use job_type::*;
     matches!(
@@ -71,8 +71,7 @@ pub(super) fn apply(
     let created = job_type::creates(job.job_type);
     for object in objects.iter().filter(|o| o.kind == ObjectKind::Database) {
         let before = match state.database(object.id) {
-            // This job creates the database. If the state has it already, it is from a snapshot during the
-            // job.
+            // This job creates the database. Any entry in `state` comes from a snapshot taken while the job ran.
             _ if created => None,
             Some(database) if database.version < job.version => Some(database),
             _ => history.database_before(object.id, job.version),
@@ -125,8 +124,8 @@ pub(super) fn apply(
     Ok(changes)
 }
 
-/// Checks that both tables of an exchange are known. An exchange moves rows between them without a binlog:
-/// with one table unknown, the destination would silently differ.
+/// Checks that both tables of an EXCHANGE PARTITION are known. The exchange moves rows without a binlog, so the
+/// destination would silently diverge if one table were unknown.
 fn check_exchange(
     state: &State,
     history: &SchemaHistory,
@@ -151,8 +150,8 @@ fn check_exchange(
     ))
 }
 
-/// The table before the job. If the stream started at a timestamp, the state may already have the table as it
-/// is after the job. Then the older version comes from the history.
+/// The table's definition before the job. If the stream started at a timestamp, `state` may already include the job's
+/// change. In that case, takes the older definition from `history`.
 fn before(state: &State, history: &SchemaHistory, job: &Job, id: TableId) -> Option<TableRef> {
     let is_described =
         || job.changed_objects.iter().any(|o| o.kind == ObjectKind::Table && o.id == id.0 && !o.dropped);
@@ -174,8 +173,8 @@ fn redirect_old_id(state: &mut State, job: &Job, effects: &[Effect]) {
     if !matches!(job.job_type, ALTER_TABLE_PARTITIONING | REMOVE_PARTITIONING | EXCHANGE_TABLE_PARTITION) {
         return;
     }
-    // After an exchange, the plain table's old id belongs to a partition of the other table, which the job
-    // describes.
+    // After an exchange, the plain table's old id identifies a partition. Redirect it to the partitioned table, which
+    // is the one that the job describes.
     if let Some(new) = effects.iter().find(|e| e.after.is_some()) {
         let old = TableId(job.table_id);
         if old != new.id {

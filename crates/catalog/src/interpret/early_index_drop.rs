@@ -38,8 +38,8 @@ impl Interpreter {
         Ok(self.early_drop(start_ts, commit_ts, changes))
     }
 
-    /// Returns the index drop to apply before another DDL on `tables`, if any. It repeats a drop that was
-    /// running when the stream started, because the destination may not have seen it.
+    /// Returns the index drop to apply before another DDL on `tables`, if any. A drop that was in progress when the
+    /// stream started is repeated, because the destination may have missed it.
     pub(super) fn index_drop_before_ddl(
         &mut self,
         start_ts: StartTs,

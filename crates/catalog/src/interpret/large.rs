@@ -1,8 +1,8 @@
-//! Decodes transactions that are too large for memory, some rows at a time.
+//! Decodes transactions that are too large for memory, chunk by chunk.
 //!
-//! A binlog stores a table's rows in three lists: inserted, updated and deleted rows. A fourth list, the
-//! sequence, says in which order to read the other three. The decoder therefore reads four places of the
-//! payload at once, so the payload must be in a file.
+//! A binlog stores a table's rows in three lists: inserted, updated and deleted rows. A fourth list, the sequence,
+//! gives the order in which to read the other three. The decoder reads all four lists in parallel, so it needs random
+//! access to the payload, which is kept in a file.
 
 use std::sync::Arc;
 
@@ -15,10 +15,10 @@ use super::{Interpreter, Start};
 use crate::row::Plan;
 use crate::{Chunk, Ddl, Error, RowChange, TableRef, Transaction};
 
-/// Bytes of rows after which a chunk ends.
+/// A chunk ends once its encoded rows reach this size.
 const CHUNK_BYTES: usize = 1 << 20;
-/// Rows after which a chunk ends. The ends of chunks must never change: after an interruption, the sink skips
-/// as many rows as it has applied.
+/// The maximum number of rows in a chunk. Chunk boundaries must never change, because a resumed sink skips the rows
+/// that it has already applied by their count.
 const CHUNK_ROWS: usize = 8192;
 
 /// The result of [`Interpreter::begin_large`].
@@ -44,7 +44,7 @@ pub struct LargeTransaction {
     /// The tables that were not decoded yet.
     tables: std::vec::IntoIter<RowLists>,
     open: Option<OpenTable>,
-    /// Number of row changes decoded so far, and in all.
+    /// Number of row changes decoded so far. `changes` is the total.
     decoded: u64,
     changes: u64,
 }
@@ -83,7 +83,7 @@ struct OpenTable {
 #[derive(Debug)]
 struct ChangeKinds {
     cursor: Cursor,
-    /// Up to this offset, the numbers are packed: they follow each other without field keys.
+    /// The end offset of the current packed field, whose varints have no field keys.
     packed: u64,
 }
 

@@ -1,7 +1,7 @@
 //! Decodes records (committed transactions and DDLs) into events: row changes and schema changes.
 //!
-//! Rows are encoded for the schema version that their writer knew. The interpreter decodes them with that
-//! version and then maps them to the table as it is at this position of the stream.
+//! Rows are encoded with the schema version that their writer saw. The interpreter decodes them with that version, then
+//! maps them to the table's definition at the current stream position.
 //!
 //! The interpreter does no I/O. If it lacks a schema object, it says so, and the caller fetches the object.
 
@@ -32,7 +32,7 @@ use table_selection::TableSelection;
 pub enum Start {
     /// The schema after all DDLs up to this version. Checkpoints store it as `schema-version`.
     Version(SchemaVersion),
-    /// The schema at this commit_ts, judged by the objects' `finished_ts`.
+    /// The schema at this commit_ts, estimated from the objects' `finished_ts`.
     At(CommitTs),
 }
 
@@ -95,8 +95,7 @@ impl Interpreted {
 /// The schema state in the early binlog of a DROP COLUMN, which TiDB writes before the job is done.
 const DELETE_ONLY: i32 = 1;
 
-/// Schema versions to keep below the stream's position. Rows may be encoded for a version that is this many
-/// DDLs old.
+/// How many schema versions to keep behind the current one. A row's schema version may lag by up to this many.
 const HISTORY_BEHIND: i64 = 1024;
 /// Delete old schema versions after this many DDLs.
 const FORGET_EVERY: usize = 256;
@@ -109,10 +108,9 @@ pub struct Interpreter {
     /// The schema at the stream's position. `None` until a record needs it.
     state: Option<State>,
     plans: Plans,
-    /// Whether `state` includes a DDL of the stream. If so, it can no longer be rebuilt from the history.
+    /// Whether a DDL from the stream has been applied to `state`. If so, `state` cannot be rebuilt from the history.
     ddl_applied: bool,
-    /// The highest schema version that must have existed at the stream's start, judged by the records up to
-    /// the first DDL.
+    /// A lower bound for the schema version at the stream's start, inferred from the records up to the first DDL.
     min_start_version: SchemaVersion,
     skipped_rows: u64,
     unknown_ddl: UnknownDdlPolicy,
@@ -139,8 +137,8 @@ impl Interpreter {
         }
     }
 
-    /// Decodes only the rows for which `wants(database, table)` is true, and skips others without reading
-    /// them. DDL is not filtered, except early index drops.
+    /// Decodes only rows of tables for which `wants(database, table)` is true. The filter also applies to early index
+    /// drops, but not to other DDLs.
     pub fn set_table_filter(&mut self, wants: impl Fn(&str, &str) -> bool + Send + Sync + 'static) {
         self.selection = TableSelection::new(Box::new(wants));
     }
@@ -163,8 +161,8 @@ impl Interpreter {
             self.history.insert(object)?;
         }
         self.history.complete_to(complete);
-        // With `Start::At`, the caller may add the objects of the first schema in several calls. Build the
-        // state again from all of them.
+        // With `Start::At`, the initial schema may arrive in several calls. Discard the state, so that it is rebuilt
+        // from all objects.
         if !self.ddl_applied && matches!(self.start, Start::At(_)) {
             self.state = None;
         }
@@ -235,7 +233,7 @@ impl Interpreter {
         if body.ddl_schema_state == DELETE_ONLY {
             return Ok(Interpreted::no_effect(format!("job {id} is not done yet")));
         }
-        // Check this before `effective`, which is false because FLASHBACK CLUSTER makes no schema version.
+        // Check this first: FLASHBACK CLUSTER creates no schema version, so its `effective` is false.
         if job.job_type == job_type::FLASHBACK_CLUSTER && job.done {
             return Err(Error::Schema(format!(
                 "record with commit_ts {commit_ts}: FLASHBACK CLUSTER (job {id}) has restored old rows without a binlog; \
@@ -310,7 +308,7 @@ impl Interpreter {
         self.selection.retain(keep);
     }
 
-    /// Handles a DDL job that cannot be parsed, by the policy for unknown DDLs.
+    /// Applies the policy for unknown DDLs to a job that cannot be parsed.
     fn handle_unreadable_job(
         &self,
         commit_ts: CommitTs,
@@ -328,9 +326,8 @@ impl Interpreter {
 
     /// Builds the schema state, unless it exists.
     ///
-    /// With [`Start::At`], `finished_ts` tells only roughly which schema versions existed at the start. The
-    /// records are exact: until the stream's first DDL is applied, every version under which a record was
-    /// written (`record_version`) existed at the start.
+    /// With [`Start::At`], `finished_ts` gives only an estimate of the schema version at the start. Records give a firm
+    /// lower bound: before the stream's first DDL, any `record_version` must already have existed at the start.
     fn prepare_state(&mut self, record_version: SchemaVersion) {
         self.min_start_version = self.min_start_version.max(record_version);
         match self.start {

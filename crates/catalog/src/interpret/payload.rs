@@ -34,7 +34,7 @@ pub(super) struct Cursor {
     end: u64,
 }
 
-/// A field's content: a number, or the length of the bytes that follow. The cursor is then at their start.
+/// A field's content: a number, or the length of a byte field. For `Bytes`, the cursor points at the first byte.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Content {
     Number(u64),

@@ -57,9 +57,8 @@ impl Interpreter {
         Ok(changes)
     }
 
-    /// Returns the table to which rows with the table id `id` belong, and the plan for decoding them. Returns
-    /// `None` if these rows are skipped or filtered out. `rows` is their number, for the count of skipped
-    /// rows.
+    /// Returns the current table for the table id `id`, and the plan for decoding its rows. Returns `None` if the rows
+    /// are skipped or filtered out. `rows` is added to `skipped_rows` if a user table was dropped or truncated.
     pub(super) fn plan(
         &mut self,
         commit_ts: CommitTs,
@@ -83,7 +82,7 @@ impl Interpreter {
         Ok(Some((table, plan)))
     }
 
-    /// Returns the table to which rows with the table id `id` belong; `None` for dropped and internal tables.
+    /// Resolves the table id of a row to the current table; `None` for dropped and internal tables.
     pub(super) fn current_table(
         &mut self,
         commit_ts: CommitTs,

@@ -25,8 +25,8 @@ pub(super) struct State {
     databases: HashMap<i64, (Arc<Database>, Arc<str>)>,
     tables: HashMap<TableId, (i64, Arc<Table>)>,
     removed: HashMap<TableId, RemovedTable>,
-    /// Tables with an index drop that was running when the stream started, and the schema version of its last
-    /// step. The destination may or may not have dropped the index.
+    /// Tables that had an index drop in progress when the stream started, with the schema version of the drop's last
+    /// step. Whether the destination has dropped the index is unknown.
     unconfirmed_drop: HashMap<TableId, SchemaVersion>,
 }
 
@@ -37,7 +37,7 @@ impl State {
         state
     }
 
-    /// The schema at `ts`, but at least at version `record_version`.
+    /// The schema at `ts`, including at least all versions up to `record_version`.
     pub(super) fn at_ts(history: &SchemaHistory, ts: CommitTs, record_version: SchemaVersion) -> Self {
         let mut state =
             Self::build(history, |at, finished_ts| at <= record_version || finished_ts <= ts.raw());

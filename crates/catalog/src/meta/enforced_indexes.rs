@@ -1,8 +1,8 @@
 //! The unique indexes that TiDB still enforces while a DDL drops some.
 //!
-//! TiDB drops an index in several steps and sends the DDL's binlog with the last one. It may stop enforcing
-//! the index at the first step. Rows written in between may then violate an index that the stream's table
-//! still has.
+//! TiDB drops an index in several steps and sends the DDL's binlog with the last one. It may stop enforcing the index
+//! at the first step. Rows written in between may violate the index, although readers of the stream have not seen the
+//! drop yet.
 
 use binlog_proto::store::{ObjectKind, SchemaObject};
 use binlog_types::SchemaVersion;
@@ -34,8 +34,8 @@ impl EnforcedIndexes {
             .map_err(|source| Error::Json { what: "list of enforced indexes".to_owned(), source })
     }
 
-    /// Whether the index is still enforced: its id or its name is in the list. A column's type change gives
-    /// its index a new id, and a rename gives it a new name.
+    /// Whether the index is still enforced. Matches by id or by name, because changing a column's type changes the
+    /// index's id, and renaming the index changes its name.
     pub(crate) fn contains(&self, index: &Index) -> bool {
         self.unique.iter().any(|u| u.id == index.id || u.name.eq_ignore_ascii_case(&index.name))
     }

@@ -13,7 +13,7 @@ use crate::Error;
 const DONE: i64 = 4;
 const SYNCED: i64 = 6;
 
-/// A finished DDL job, without the schema objects that it describes. The schema history has these.
+/// A finished DDL job. The schema objects that it describes are stored separately, in the schema history.
 #[derive(Clone, Debug)]
 pub struct Job {
     /// The job's id.
@@ -160,8 +160,8 @@ impl FullJob {
         match self.job.job_type {
             DROP_SCHEMA => {
                 objects.push(self.dropped(ObjectKind::Database, self.job.schema_id));
-                // Find the ids of the dropped tables. They are the first or the second argument, depending on
-                // TiDB's version, or an argument with a name.
+                // Find the ids of the dropped tables. Depending on the TiDB version, they are in the first argument,
+                // the second argument, or a named argument.
                 let named = self.args.as_object().and_then(|args| field(args, "all_dropped_table_ids"));
                 let in_order = self.args.as_array().into_iter().flatten();
                 let lists = named.into_iter().chain(in_order).filter_map(Value::as_array);
@@ -223,14 +223,14 @@ impl FullJob {
     fn database(&self, value: &Value) -> Result<SchemaObject, Error> {
         let json = canonical_json(value);
         let id = parse_database(&json, self.job.version)?.id;
-        // Use the job's start. A database that exists a little too early does no harm, as it has no rows.
+        // Use the job's start_ts. It is harmless if a database appears slightly early, because it has no rows.
         Ok(SchemaObject { json, finished_ts: self.start_ts, ..self.object(ObjectKind::Database, id) })
     }
 
     fn table(&self, value: &Value) -> Result<SchemaObject, Error> {
         let json = canonical_json(value);
         let id = parse_table(&json, self.job.version)?.id.0;
-        // A job that renames several tables does not name their databases here.
+        // RENAME TABLES does not give each table's database here. The schema history derives it later.
         let parent_id = if self.job.job_type == job_type::RENAME_TABLES { 0 } else { self.job.schema_id };
         Ok(SchemaObject {
             json,
@@ -242,8 +242,8 @@ impl FullJob {
 
     /// The time at which the job's change became visible.
     ///
-    /// `FinishedTS` is up to seconds later. The table's own `update_timestamp` is exact, but some jobs do not
-    /// set it. Use it only if it lies within the job's run time.
+    /// `FinishedTS` can be seconds too late. The table's `update_timestamp` is exact, but some jobs do not set it, so
+    /// it is used only if it falls between the job's start and finish.
     fn visible_since(&self, table: &Value) -> u64 {
         let stamp = table.as_object().and_then(|table| field(table, "update_timestamp"));
         let stamp = stamp.and_then(Value::as_u64).unwrap_or(0);
@@ -328,8 +328,8 @@ pub fn objects_of_job(json: &[u8]) -> Result<Vec<SchemaObject>, Error> {
     Ok(objects)
 }
 
-/// When the job finished, or else when it started; 0 if unknown. For a job without a schema version, only
-/// this tells its place in the history.
+/// The job's finish time, or else its start time; 0 if unknown. A job without a schema version can be ordered in the
+/// history only by this time.
 fn finished_ts_of(job: &Value) -> u64 {
     let number = |object: Option<&Value>, name: &str| {
         object
@@ -342,8 +342,7 @@ fn finished_ts_of(job: &Value) -> u64 {
     number(result, "finishedts").or_else(|| number(Some(job), "start_ts")).unwrap_or(0)
 }
 
-/// Makes a schema object of a job that cannot be parsed. Readers get an error when they reach the job's
-/// binlog.
+/// Wraps a job that cannot be parsed in a schema object. Readers get an error when they reach the job's binlog.
 pub fn unreadable_job(id: i64, json: &[u8]) -> SchemaObject {
     SchemaObject {
         kind: ObjectKind::Job as i32,

@@ -43,8 +43,8 @@ fn end_of_string(json: &[u8], from: usize) -> Option<(usize, bool)> {
     }
 }
 
-/// The field `name`, which is given in lower case. An exact match wins over one in another case. `null`
-/// counts as absent.
+/// Looks up a field case-insensitively, preferring an exact match. `name` must be in lower case. `null` counts as
+/// absent.
 pub(super) fn field<'a>(object: &'a Map<String, Value>, name: &str) -> Option<&'a Value> {
     let found = object
         .get(name)

@@ -74,7 +74,7 @@ pub fn database_key(id: i64) -> Bytes {
     hash_key(DATABASES, format!("DB:{id}").as_bytes())
 }
 
-/// The range `[start, end)` of all tables of a database. It also has other entries, for which
+/// The key range `[start, end)` of a database's tables. The range also contains other entries, for which
 /// [`super::table_object`] returns `None`.
 pub fn tables_range(database_id: i64) -> (Bytes, Bytes) {
     hash_range(format!("DB:{database_id}").as_bytes())

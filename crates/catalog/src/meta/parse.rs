@@ -16,7 +16,7 @@ fn json_error(what: &str) -> impl Fn(serde_json::Error) -> Error + '_ {
     move |source| Error::Json { what: what.to_owned(), source }
 }
 
-/// Prints JSON so that equal contents give equal bytes: with sorted keys, and without blanks.
+/// Serialises JSON canonically, with sorted keys and no whitespace, so that equal contents give equal bytes.
 pub(super) fn canonical_json(value: &Value) -> Bytes {
     value.to_string().into()
 }
@@ -137,7 +137,7 @@ pub fn parse_table(json: &Bytes, version: SchemaVersion) -> Result<Table, Error>
     })
 }
 
-/// The primary key of a table whose integer key is the row's handle. TiDB stores no index for it.
+/// Synthesises the primary index of a table whose integer key is the row handle. TiDB stores no such index.
 fn handle_index(columns: &[Column]) -> Option<Index> {
     let key = columns.iter().find(|c| c.ty.flag & flag::PRI_KEY != 0)?;
     Some(Index {

@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 use super::json_keys::field;
 use super::json_types::PUBLIC;
 
-/// Whether no DDL is changing a table, given its TableInfo JSON.
+/// Whether a table's TableInfo JSON shows no DDL in progress.
 ///
 /// During a DDL, some column, index, foreign key or check is not public yet, or a partition is being added or
 /// dropped. Such an intermediate state never appears in a finished job.

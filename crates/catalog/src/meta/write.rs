@@ -1,4 +1,4 @@
-//! Writes schema objects and DDL jobs in TiDB's JSON. For programs without TiDB, and tests.
+//! Writes schema objects and DDL jobs in TiDB's JSON. Used by tests and by programs that simulate TiDB.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

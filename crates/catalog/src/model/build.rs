@@ -1,4 +1,4 @@
-//! Builds table definitions in code. For programs without TiDB, and tests.
+//! Builds table definitions in code. Used by tests and by programs that simulate TiDB.
 
 use binlog_types::{SchemaVersion, TableId};
 use bytes::Bytes;
@@ -156,7 +156,7 @@ impl TableBuilder {
         };
         self.table.pk_is_handle = single_integer;
         self.table.is_common_handle = !single_integer;
-        // If the primary key is a single integer, TiDB uses it as the row's handle. The index then has the id 0, as in TiDB's JSON.
+        // A single integer primary key is the row handle. Give its index the id 0, as `parse_table` does.
         let id = if single_integer { 0 } else { index.id };
         self.table.indexes.insert(0, Index { id, primary: true, ..index });
         self

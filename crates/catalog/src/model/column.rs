@@ -58,13 +58,13 @@ pub struct ColumnType {
     pub flag: u64,
     /// Display width, precision, or length in characters or bits; -1 if not given.
     pub flen: i64,
-    /// Scale of a number, or digits of a fraction of a second; -1 if not given.
+    /// The scale of a number, or the fractional-second digits of a time; -1 if not given.
     pub decimal: i64,
     /// Character set; `binary` for types without text.
     pub charset: String,
     /// Collation.
     pub collate: String,
-    /// The names of an ENUM or SET.
+    /// The member names of an ENUM or SET.
     pub elems: Vec<String>,
     /// Whether the type is an array. TiDB uses arrays only in the hidden columns of multi-valued indexes.
     pub array: bool,
@@ -133,7 +133,7 @@ pub struct Column {
     pub default: Option<Vec<u8>>,
     /// Whether the default is an expression.
     pub default_is_expr: bool,
-    /// The value of rows that are older than the column, in the same form as `default`.
+    /// The column's value in rows written before the column was added. Same format as `default`.
     pub origin_default: Option<Vec<u8>>,
     /// COMMENT.
     pub comment: String,
@@ -149,7 +149,7 @@ pub enum TimeDefault {
 }
 
 impl Column {
-    /// Which time the text of a default stands for; `None` if it is a plain value. TiDB does not mark these
+    /// Recognises a default of CURRENT_TIMESTAMP or CURRENT_DATE; `None` for a literal value. TiDB does not mark these
     /// defaults as expressions.
     pub fn time_default(&self, default: &[u8]) -> Option<TimeDefault> {
         let begins = |word: &str| {

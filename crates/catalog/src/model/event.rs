@@ -53,7 +53,7 @@ pub struct Transaction {
     pub commit_ts: CommitTs,
     /// The schema version that the transaction used.
     pub schema_version: SchemaVersion,
-    /// Which of the transaction's row changes these are.
+    /// The part of the transaction that `changes` covers.
     pub chunk: Chunk,
     /// The row changes.
     pub changes: Vec<RowChange>,
@@ -121,17 +121,17 @@ pub enum SchemaChange {
         /// The table under its new id.
         after: TableRef,
     },
-    /// A restored table. The restored rows are in no binlog.
+    /// A restored table. No binlog contains the restored rows.
     RecoverTable(TableRef),
-    /// `ALTER TABLE … DROP PARTITION` or `… TRUNCATE PARTITION`. The deleted rows are in no binlog. If the
-    /// destination's table is not partitioned in the same way, the sink must find these rows itself.
+    /// `ALTER TABLE … DROP PARTITION` or `… TRUNCATE PARTITION`. No binlog contains the deleted rows. If the
+    /// destination's table is partitioned differently, the sink must find these rows itself.
     DropPartitions {
         /// The table before the change.
         before: TableRef,
         /// The table after the change.
         after: TableRef,
     },
-    /// `partitioned` and `plain` have exchanged the rows of a partition. These rows are in no binlog.
+    /// A partition of `partitioned` was swapped with the table `plain`. No binlog contains the moved rows.
     ExchangePartition {
         /// The partitioned table.
         partitioned: TableRef,
@@ -159,16 +159,14 @@ pub struct Ddl {
     pub query: String,
     /// The statement as the user wrote it; empty if unknown.
     pub user_query: String,
-    /// The time zone of the user's session, in which type changes convert TIMESTAMPs. `None` if it is UTC or
-    /// unknown.
+    /// The time zone of the user's session; `None` if UTC or unknown. Column type changes use it to convert TIMESTAMPs.
     pub zone: Option<Zone>,
     /// The schema changes. Empty if the DDL changes nothing in a destination, such as a placement policy.
     pub changes: Vec<SchemaChange>,
-    /// Whether this DDL is not a record of the stream, but an early index drop: it drops unique indexes that
-    /// TiDB no longer enforces, before the DDL that drops them arrives.
+    /// Whether this is an early index drop, which has no record of its own. It drops unique indexes that TiDB no longer
+    /// enforces, before the binlog of the real DDL arrives.
     ///
-    /// It has the commit_ts of the record before which it must be applied, and a start_ts one below that
-    /// record's.
+    /// Its commit_ts is that of the record that follows it. Its start_ts is that record's start_ts minus one.
     pub early_index_drop: bool,
 }
 

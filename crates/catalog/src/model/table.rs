@@ -61,12 +61,12 @@ pub struct Table {
     pub kind: TableKind,
     /// All columns in TiDB's order, including hidden ones and those that are not public yet.
     pub columns: Vec<Column>,
-    /// All indexes, including those that are not public yet. If an integer primary key is the row's handle,
-    /// this list has it as `PRIMARY`, although TiDB's JSON has no index for it.
+    /// All indexes, including those that are not public yet. An integer primary key that is the row handle is listed as
+    /// `PRIMARY`, although TiDB's JSON has no index for it.
     pub indexes: Vec<Index>,
     /// Whether the primary key is one integer that TiKV uses as the row's key, the *handle*.
     pub pk_is_handle: bool,
-    /// Whether the handle is a primary key of another type, or of several columns.
+    /// Whether the handle is a non-integer or multi-column primary key.
     pub is_common_handle: bool,
     /// Default character set.
     pub charset: String,
@@ -83,7 +83,7 @@ pub struct Table {
     pub foreign_keys: Vec<String>,
     /// The names of its CHECK constraints.
     pub checks: Vec<String>,
-    /// Whether it is a GLOBAL TEMPORARY table. Its rows are in no binlog.
+    /// Whether this is a GLOBAL TEMPORARY table. TiDB writes no binlogs for its rows.
     pub temporary: bool,
     /// The table in TiDB's JSON.
     pub json: bytes::Bytes,
@@ -114,8 +114,8 @@ impl Table {
         self.key_columns_among(|offset| self.columns.get(offset).is_some_and(Column::is_writable))
     }
 
-    /// Like [`Table::key_columns`], but skips keys with a column for which `is_written` is false, because rows
-    /// have no values for it.
+    /// Like [`Table::key_columns`], but considers only keys whose columns all satisfy `is_written`. Rows have no values
+    /// for other columns.
     pub fn key_columns_among(&self, is_written: impl Fn(usize) -> bool) -> Option<Vec<usize>> {
         let is_usable = |index: &&Index| {
             index.public

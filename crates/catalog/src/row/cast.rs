@@ -28,7 +28,7 @@ pub(super) fn is_compatible(old: &ColumnType, new: &ColumnType) -> bool {
     same && match old.tp {
         tp::NEW_DECIMAL | tp::DATETIME | tp::TIMESTAMP | tp::DURATION => old.decimal == new.decimal,
         tp::FLOAT | tp::DOUBLE => new.decimal < 0 || old.decimal == new.decimal,
-        // Rows store the numbers of the names. New names at the end do not change these.
+        // Rows store member positions, so appending members keeps existing values valid.
         tp::ENUM | tp::SET => new.elems.starts_with(&old.elems),
         tp::BIT => old.flen == new.flen,
         _ => true,
@@ -88,7 +88,7 @@ impl Conversion<'_> {
         CodecError::invalid(format!("{value} does not fit type {:#04x}", self.new.ty.tp))
     }
 
-    /// The value as text, as a string column gets it.
+    /// The text that the value becomes in a string column.
     fn text(&self) -> Vec<u8> {
         match self.value {
             Value::Bit(v) => v.to_string().into_bytes(),
@@ -232,7 +232,7 @@ impl Conversion<'_> {
         }
         match name_of(ty, text) {
             Some(index) => Ok(Value::Enum(index as u64 + 1)),
-            // ENUMs have the number 0 for an invalid value, which reads as an empty string. It stays invalid.
+            // 0 is the invalid ENUM value, which reads as an empty string. Preserve it.
             None if text.is_empty() && matches!(self.value, Value::Enum(0)) => Ok(Value::Enum(0)),
             None => {
                 let number = text.parse::<u64>().ok().filter(|n| *n > 0).ok_or_else(|| self.misfit())?;

@@ -75,7 +75,7 @@ impl Plan {
         Ok(ChangeKind::Update { before, after })
     }
 
-    /// Decodes a deleted row, in either of these formats.
+    /// Decodes a deleted row, in TiDB's old row format or in format 2.
     pub(crate) fn delete(&self, bytes: &Bytes) -> Result<ChangeKind, Error> {
         let row = self.read_row(&mut Reader::new(bytes.clone()))?;
         Ok(ChangeKind::Delete(row))
@@ -111,8 +111,8 @@ impl Plan {
         (0..count).map(|_| Datum::decode(reader).map_err(Error::from)).collect()
     }
 
-    /// Fills a column that the row omits with its value from the handle. If the row has the value, that is
-    /// used: the handle may hold only its sort key.
+    /// Fills an omitted column from the handle. A value in the row takes precedence, because the handle may hold only a
+    /// sort key.
     fn fill_from_handle(&self, row: &mut Row, offset: usize, datum: Option<Datum>) -> Result<(), Error> {
         if let (Some(free @ None), Some(datum)) = (row.get_mut(offset), datum) {
             *free = Some(self.convert(offset, |ty| value_of(datum, ty))?);

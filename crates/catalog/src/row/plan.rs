@@ -1,4 +1,4 @@
-//! Prepares how to decode rows of one table version (the source) into rows of another (the target).
+//! Plans for decoding rows written under one table version (the source) as rows of another (the target).
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ pub(crate) enum Absent {
     /// No value: the destination uses its default.
     NoValue,
     Value(Value),
-    /// The default does not fit the column. This is an error for rows that need it.
+    /// The default is invalid for the column's type. Decoding fails only for rows that need the default.
     Unreadable(CodecError),
 }
 
@@ -31,9 +31,8 @@ pub(crate) enum Handle {
 /// Maps rows written under the definition `source` to rows of `target`, the table at this position of the
 /// stream.
 ///
-/// Columns are matched by id. Values for ids that `target` lacks are dropped. While a DDL adds a column,
-/// writers already write its id, although `source` does not show the column to readers. Such values are used
-/// if `target` has the column.
+/// Columns are matched by id. Values for ids that `target` lacks are dropped. During an ADD COLUMN, TiDB writes values
+/// for the new column before it is public in `source`. These values are used if `target` has the column.
 #[derive(Debug)]
 pub(crate) struct Plan {
     pub(crate) source: Arc<Table>,
@@ -82,8 +81,8 @@ impl Plan {
         Ok(Plan { source, target, slots, handle, absent })
     }
 
-    /// Finds a column by its id. Returns its offset in the target, and its position in `slots`. `hint` is the
-    /// position to try first. If the row's ids are sorted, it is always right.
+    /// Finds a column by its id. Returns its offset in the target, and its position in `slots`. Tries the position
+    /// `hint` first, which avoids the search when a row lists its columns in id order.
     pub(crate) fn slot(&self, id: i64, hint: usize) -> Option<(usize, usize)> {
         match self.slots.get(hint) {
             Some((at, offset)) if *at == id => Some((*offset, hint)),

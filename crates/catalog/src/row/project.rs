@@ -15,15 +15,15 @@ enum Origin {
     Same(usize),
     /// From the old column at this offset, converted to another type.
     Converted(usize),
-    /// The column is newer than the row. This is the value that existing rows got.
+    /// The column was added later. Holds the value that the DDL gave to existing rows.
     Added(Value),
-    /// Rows of the stream have no value: the column is virtual, hidden or not public yet, or its default is
-    /// the time of the DDL.
+    /// No value is available: the column is virtual, hidden or not public yet, or existing rows were filled with the
+    /// time at which the DDL ran.
     NoValue,
 }
 
-/// Converts rows from one version of a table to a later one, by the two definitions alone. It does not know
-/// values that a database computed in between.
+/// Converts rows from one version of a table to a later one, using only the two definitions. Values that the database
+/// computed between the two versions cannot be reproduced.
 ///
 /// Columns are matched by id, because they may be renamed. If the id no longer exists, they are matched by
 /// name: TiDB gives a column a new id when a type change rewrites its values.
@@ -132,8 +132,7 @@ impl Projection {
 }
 
 impl Column {
-    /// The value that this column has in rows that are older than the column; `None` if it is the time of the
-    /// DDL.
+    /// The column's value in rows written before it was added; `None` if that value is the time at which the DDL ran.
     ///
     /// # Errors
     /// When the default does not fit the column's type.

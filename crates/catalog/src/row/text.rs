@@ -72,7 +72,7 @@ pub(crate) fn value_of_text(raw: &[u8], ty: &ColumnType) -> Result<Value, CodecE
     })
 }
 
-/// The position of a name in an ENUM or SET. An exact match wins over one in another case.
+/// The position of a member of an ENUM or SET. Ignores case, but prefers an exact match.
 pub(super) fn name_of(ty: &ColumnType, name: &str) -> Option<usize> {
     let exact = ty.elems.iter().position(|e| e == name);
     exact.or_else(|| ty.elems.iter().position(|e| e.eq_ignore_ascii_case(name)))

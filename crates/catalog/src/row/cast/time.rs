@@ -43,7 +43,7 @@ impl Conversion<'_> {
                 (PackedTime::parse(&text).or_else(|_| self.time_of_digits(&text))?, false)
             }
             Value::Int(_) | Value::UInt(_) => (self.time_of_digits(&self.digits()?)?, false),
-            // Refuse a TIME: TiDB completes it with the date of the DDL, which is unknown here.
+            // Reject TIME values: TiDB combines them with the date of the DDL, which is unknown here.
             _ => return Err(self.misfit()),
         };
         let fsp = if kind == TimeKind::Date { 0 } else { ty.fsp() };
