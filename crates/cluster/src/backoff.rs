@@ -1,10 +1,10 @@
-//! Pauses between the attempts of a call.
+//! Exponential backoff for retries.
 
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-/// Pauses before each new attempt, twice as long each time, until a timeout.
+/// Doubles the pause after each attempt, up to `max_pause`, until `timeout` expires.
 #[derive(Debug)]
 pub(crate) struct Backoff {
     started: Instant,
@@ -14,7 +14,7 @@ pub(crate) struct Backoff {
 }
 
 impl Backoff {
-    /// Starts the timeout. The last attempt begins before it is over.
+    /// Starts the timer. No attempt is scheduled after `timeout` has expired.
     pub(crate) fn new(first_pause: Duration, max_pause: Duration, timeout: Duration) -> Self {
         Backoff { started: Instant::now(), timeout, next_pause: first_pause, max_pause }
     }

@@ -49,7 +49,7 @@ struct OracleFile {
     ceiling: u64,
 }
 
-/// The right to run the oracle. Only one process has it, until that process ends or drops this.
+/// The exclusive right to run the oracle. Released on drop, or when the process exits.
 #[derive(Debug)]
 pub struct OracleLock {
     path: PathBuf,
@@ -128,7 +128,7 @@ impl EmbeddedCluster {
         Registry::in_directory(&self.info.dir)
     }
 
-    /// Takes the lock of the oracle for `node`. None: another running process has it.
+    /// Takes the oracle lock for `node`. Returns `None` if another process holds it.
     ///
     /// # Errors
     /// When the directory cannot be read or written.

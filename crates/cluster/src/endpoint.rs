@@ -54,7 +54,7 @@ pub(crate) fn normalize_urls(urls: &[String], tls: bool) -> Result<Vec<String>, 
     Ok(normalized_urls)
 }
 
-/// Creates a connection. It connects when it is first used, and again after a failure.
+/// Creates a channel that connects lazily, and reconnects after a failure.
 pub(crate) fn channel(url: &str, tls: Option<&Tls>) -> Result<Channel, Error> {
     let bad_url = |e: tonic::transport::Error| Error::BadUrl { url: url.to_owned(), why: format!("{e:?}") };
     let mut endpoint = Endpoint::from_shared(url.to_owned())

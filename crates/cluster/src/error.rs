@@ -132,7 +132,7 @@ pub enum Error {
         /// What is wrong.
         why: String,
     },
-    /// Every attempt to change an entry failed, because other processes changed it at the same time.
+    /// Every attempt to update an entry conflicted with a concurrent update.
     #[error("other processes changed {key} at every attempt; try again")]
     EntryContended {
         /// The etcd key.
@@ -213,7 +213,7 @@ fn tried_for(waited: &Duration) -> String {
     if waited.is_zero() { String::new() } else { format!(" for {waited:.1?}") }
 }
 
-/// Describes a failed call: the message and its first cause. The text of [`Status`] itself shows the causes as code.
+/// Formats a failed call as its message and root cause. [`Status`] itself would print the causes in `Debug` format.
 pub(crate) fn status_text(status: &Status) -> String {
     let message = if status.message().is_empty() { status.code().description() } else { status.message() };
     let mut first_cause = status.source();

@@ -8,8 +8,8 @@
 //! - [`RunningNode`]: the node that this process runs;
 //! - [`Oracle`]: timestamps from PD or from an [`EmbeddedCluster`].
 //!
-//! Clients repeat a call if a leader changes, a region moves or an endpoint is down. After a timeout, the
-//! call fails with an [`Error`] that names the endpoint.
+//! Clients retry a call if a leader changes, a region moves or an endpoint is down. After a timeout, the call fails
+//! with an [`Error`] that names the endpoint.
 
 mod backoff;
 mod embedded;

@@ -1,5 +1,5 @@
-//! The registry's entries of pumps and drainers. Their JSON is that of the original, the Go version of TiDB
-//! Binlog, because TiDB and users' scripts read it.
+//! Registry entries of pumps and drainers. The JSON format matches the original (the Go version of TiDB Binlog),
+//! because TiDB and users' scripts read it.
 
 use std::fmt;
 use std::str::FromStr;
@@ -41,9 +41,9 @@ impl fmt::Display for NodeKind {
 pub enum NodeState {
     /// The node works.
     Online,
-    /// The node is stopping, and will return.
+    /// The node is stopping temporarily.
     Pausing,
-    /// The node has stopped, and will return.
+    /// The node has stopped temporarily.
     Paused,
     /// The node is leaving the cluster.
     Closing,
@@ -126,8 +126,7 @@ pub struct NodeStatus {
     /// Always 0, as in the original.
     #[serde(default)]
     pub score: i64,
-    /// Null in entries of original nodes. Our entries contain the owner of the name, see
-    /// [`NodeStatus::owner`].
+    /// Null if the original wrote the entry. Our nodes store their owner id here, see [`NodeStatus::owner`].
     #[serde(default)]
     pub label: Option<serde_json::Value>,
     /// A pump's highest commit_ts, or a drainer's checkpoint.
@@ -139,7 +138,7 @@ pub struct NodeStatus {
 }
 
 impl NodeStatus {
-    /// Creates an entry without a position and a time.
+    /// Creates an entry with `max_commit_ts` and `update_ts` set to 0.
     pub fn new(node_id: NodeId, host: impl Into<String>, state: NodeState) -> Self {
         NodeStatus {
             node_id,
@@ -153,13 +152,13 @@ impl NodeStatus {
         }
     }
 
-    /// Adds the owner of the name, the same as in [`LeaseHolder`](crate::LeaseHolder).
+    /// Stores the owner id (the `owner` of [`LeaseHolder`](crate::LeaseHolder)) in `label`.
     #[must_use]
     pub fn owned_by(self, owner: &str) -> Self {
         NodeStatus { label: Some(serde_json::json!({ "labels": { "owner": owner } })), ..self }
     }
 
-    /// The owner of the name: a pump's store, or a drainer's directory. None in entries of original nodes.
+    /// The owner id, which identifies a pump's store or a drainer's directory. `None` if the original wrote the entry.
     pub fn owner(&self) -> Option<&str> {
         self.label.as_ref()?.pointer("/labels/owner")?.as_str()
     }

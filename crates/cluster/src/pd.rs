@@ -60,9 +60,9 @@ impl PdClient {
         self.client.member_urls()
     }
 
-    /// Sets a service safe point: for the time `ttl`, TiKV's GC keeps everything above it. A `ttl` of zero
-    /// removes the safe point. Returns the lowest safe point of all services. If that is above `safe_point`,
-    /// GC has already passed it, and the call has no effect.
+    /// Sets a service safe point, which keeps TiKV's GC from passing `safe_point` for the duration `ttl`. A `ttl` of
+    /// zero removes it. Returns the lowest safe point of all services. A result above `safe_point` means that GC has
+    /// already passed `safe_point`, and the call had no effect.
     ///
     /// # Errors
     /// When PD has not answered for ten seconds.
@@ -86,14 +86,14 @@ impl PdClient {
         Ok(Ts::new(answer.min_safe_point))
     }
 
-    /// Keeps TiKV's GC from deleting any more old versions for the time `ttl`, under the name of a service.
-    /// Returns the timestamp from which on TiKV still has all versions.
+    /// Holds TiKV's GC at its current position for the duration `ttl`, using a safe point named `service`. Returns that
+    /// safe point. TiKV still has all versions above it.
     ///
     /// # Errors
     /// When PD has not answered for ten seconds.
     pub async fn keep_old_versions(&self, service: &str, ttl: Duration) -> Result<Ts, Error> {
-        // GC may already be on its way to a higher safe point. PD then refuses ours, and returns the lowest one
-        // that it accepts.
+        // GC may already be advancing to a higher safe point. In that case PD rejects ours, and returns the lowest one
+        // that it would accept.
         let mut safe_point = self.gc_safe_point().await?;
         loop {
             let lowest = self.update_service_safe_point(service, ttl, safe_point).await?;

@@ -35,7 +35,7 @@ enum Backend {
 /// All entries of pumps, or all entries of drainers.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Listing {
-    /// The readable entries, by name.
+    /// The readable entries, sorted by name.
     pub nodes: Vec<NodeStatus>,
     /// The etcd keys or files of unreadable entries, and what is wrong with them.
     pub invalid_entries: Vec<(String, String)>,
@@ -64,8 +64,8 @@ impl Registry {
         Registry { backend: Backend::Directory(Arc::new(directory::Directory::new(path))) }
     }
 
-    /// All nodes of a kind, by name. Skips unreadable entries with a warning, because one of them must not
-    /// stop the whole cluster. If a missing node would mean missing data, use [`Self::list_all`].
+    /// All nodes of a kind, sorted by name. Skips unreadable entries with a warning, so that one bad entry cannot stop
+    /// the cluster. Use [`Self::list_all`] if overlooking a node could lose data.
     ///
     /// # Errors
     /// When the registry cannot be reached.
@@ -77,7 +77,7 @@ impl Registry {
         Ok(listing.nodes)
     }
 
-    /// All nodes of a kind, by name. An unreadable entry is an error.
+    /// All nodes of a kind, sorted by name. An unreadable entry is an error.
     ///
     /// # Errors
     /// When the registry cannot be reached, or an entry is unreadable. The error names its key.
@@ -128,7 +128,7 @@ impl Registry {
         }
     }
 
-    /// Reads an entry that is not a node's, such as `hold`.
+    /// Reads a cluster-wide entry, such as `hold`.
     async fn read_entry<T>(&self, name: &'static str) -> Result<Option<T>, Error>
     where
         T: DeserializeOwned + Send + 'static,
@@ -139,7 +139,8 @@ impl Registry {
         }
     }
 
-    /// Replaces such an entry by what `change` returns. `change` gets the earlier value, or None if there is none or if it is unreadable.
+    /// Atomically replaces a cluster-wide entry with the result of `change`. `change` receives the old value, or `None`
+    /// if it is missing or unreadable.
     async fn update_entry<T>(
         &self,
         name: &'static str,

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 
 use crate::{Action, Error, LeaseHolder, NameLease, NodeKind, NodeState, NodeStatus, Registry};
 
-/// The shortest time that the name lease lasts without renewal.
+/// The minimum TTL of the name lease.
 const MIN_LEASE_TTL: Duration = Duration::from_secs(10);
 
 /// The pump or drainer that this process runs: its name, its state, and its entry in the registry.
@@ -53,8 +53,8 @@ impl RunningNode {
     /// Takes the node's name. Two nodes with one name would overwrite each other's entry: pumps could delete
     /// binlogs that a drainer still needs, and TiDB would know only one of two pumps.
     ///
-    /// If an earlier process of the same owner has died, this takes over its lease at once. Otherwise it waits until the lease has expired.
-    /// The new lease lasts for at least five heartbeats.
+    /// Takes over the lease of a dead process with the same owner at once. Waits for any other lease to expire. The new
+    /// lease's TTL is at least five heartbeat intervals.
     ///
     /// # Errors
     /// [`Error::NameInUse`] if another process still uses the name. Otherwise when the registry cannot be
@@ -64,7 +64,7 @@ impl RunningNode {
         self.registry.claim_name(self.kind, self.holder.clone(), ttl, now).await
     }
 
-    /// Writes the node's entry, with its state. Returns the entry that this replaces, if another node wrote it.
+    /// Writes the node's registry entry. Returns the overwritten entry if it had a different owner.
     ///
     /// # Errors
     /// When the registry cannot be reached.

@@ -1,9 +1,9 @@
 //! Reads the schema history of a TiDB cluster from TiKV, and follows its changes.
 //!
-//! TiDB raises the *schema version* with every change. For each version, a *schema diff* lists the ids of the
-//! changed objects. The *job* of a finished DDL contains the whole object that the DDL made. The follower
-//! reads the jobs first. Some changes are in no job, for example those of the second table of a partition
-//! exchange. The follower then reads the table itself, as it was after that version.
+//! TiDB raises the *schema version* with every change. For each version, a *schema diff* lists the ids of the changed
+//! objects. The *job* of a finished DDL contains the full definition of the resulting object. The follower reads the
+//! jobs first. Some changes appear in no job, such as the second table of a partition exchange. For these, the follower
+//! reads the table from TiKV, as of that version.
 //!
 //! Tables that no job created, such as TiDB's system tables, come from a snapshot and get the version 0. If a
 //! DDL creates a table while the snapshot is read, the table is in TiKV before its job is in the history. The
@@ -31,10 +31,10 @@ pub use self::requests::JobRequests;
 use self::version_tracker::{CreatedDatabase, TableInDdl, VersionTracker, object_key};
 use crate::{PdClient, TikvClient};
 
-/// How many job ids below the highest one to read again after a change, because jobs do not finish in the
-/// order of their ids. A job with a lower id is read only on request.
+/// Jobs do not finish in id order, so after a schema change the follower rereads this many ids below the highest one.
+/// Jobs with lower ids are read only on request.
 const JOB_OVERLAP: i64 = 4096;
-/// How often to read these jobs again while some versions are incomplete.
+/// How often to reread the `JOB_OVERLAP` window while some versions are incomplete.
 const OVERLAP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Why a poll failed. The next poll tries again.
@@ -105,11 +105,11 @@ pub struct SchemaFollower<K> {
     tracker: VersionTracker,
     /// The highest job id that was read. None before the first poll.
     highest_job: Option<i64>,
-    /// The schema version and the time when jobs were last read again.
+    /// The schema version and the time at which the `JOB_OVERLAP` window was last reread.
     last_overlap: (SchemaVersion, Duration),
-    /// The timestamp of the last poll. Versions that it did not see are newer. Zero: there was no poll yet.
+    /// The timestamp of the last poll; zero before the first. Versions that this poll did not see are newer than it.
     last_poll_ts: Ts,
-    /// The version and the timestamp after which the history is needed.
+    /// The history is needed only after this version and timestamp. See `starting_after`.
     start: (SchemaVersion, Ts),
     /// Whether the snapshot was read.
     has_snapshot: bool,
@@ -137,9 +137,9 @@ impl<K: SchemaStorage> SchemaFollower<K> {
         }
     }
 
-    /// Skips the intermediate versions of DDLs up to `version`, or up to the last job that had finished at
-    /// `ts`. Use this if the history is needed only after that. The follower still reads all jobs, because
-    /// they contain the objects.
+    /// Skips the intermediate DDL versions up to `version`, or up to the last job finished at `ts` if that is later.
+    /// Use this if the earlier history is not needed. The follower still reads all jobs, because they contain the
+    /// definitions of the objects.
     #[must_use]
     pub fn starting_after(mut self, version: SchemaVersion, ts: Ts) -> Self {
         self.start = (version, ts);
@@ -151,7 +151,7 @@ impl<K: SchemaStorage> SchemaFollower<K> {
     /// # Errors
     /// When PD, TiKV or the storage fails. The next poll tries again.
     pub async fn poll(&mut self) -> Result<bool, FollowError> {
-        // Take the requests before the timestamp, so that it covers their jobs.
+        // Take the requests before fetching `read_ts`, so that the read sees their jobs.
         let requested_jobs = self.requests.take_due();
         let read_ts = self.pd.ts().await?;
         let Some(version) = self.reader.version(read_ts).await? else { return Ok(true) };
@@ -182,12 +182,12 @@ impl<K: SchemaStorage> SchemaFollower<K> {
         Ok(through == version)
     }
 
-    /// Reads the jobs above the highest id read so far. If the version has risen, reads some older ones
-    /// again. The first call reads all jobs.
+    /// Reads the jobs above the highest id read so far. Rereads the `JOB_OVERLAP` window if the version has changed or
+    /// some versions are incomplete. Reads all jobs if the stored history is empty.
     async fn read_jobs(&mut self, version: SchemaVersion, read_ts: Ts) -> Result<(), FollowError> {
         let highest_job = match self.highest_job {
             Some(highest_job) => highest_job,
-            // An earlier first poll was interrupted, so all jobs are needed again.
+            // No version is complete: the first poll has not run or was interrupted. Read all jobs.
             None if self.tracker.complete_through() == SchemaVersion(0) => 0,
             None => self.storage.highest_job()?,
         };
@@ -216,7 +216,7 @@ impl<K: SchemaStorage> SchemaFollower<K> {
         Ok(())
     }
 
-    /// Reads the requested jobs, also those that were read before, because the storage may have deleted them.
+    /// Reads the requested jobs, even if they were read before, because the storage may have deleted them.
     async fn read_requested_jobs(&mut self, job_ids: Vec<JobId>, read_ts: Ts) -> Result<(), FollowError> {
         for id in job_ids {
             let Some(job) = self.reader.job(id, read_ts).await? else { continue };
@@ -249,8 +249,7 @@ impl<K: SchemaStorage> SchemaFollower<K> {
         if !objects.is_empty() {
             self.storage.save(objects, self.tracker.complete_through()).await?;
         }
-        // Tell the tracker only now: if storing the objects had failed, the next poll would have to read the
-        // jobs again.
+        // Update the tracker only after saving, so that the next poll rereads the jobs if saving fails.
         for (id, parsed) in parsed_jobs {
             match parsed {
                 Some((job, job_objects)) => self.tracker.add_job(&job, &job_objects),
@@ -263,8 +262,8 @@ impl<K: SchemaStorage> SchemaFollower<K> {
     async fn read_diffs(&mut self, version: SchemaVersion, read_ts: Ts) -> Result<(), FollowError> {
         let unread = self.tracker.unread_diffs(version);
         for (diff_version, diff) in self.reader.diffs(unread, read_ts).await? {
-            // TiDB raises the version in one transaction and writes the diff in the next, so the newest diff
-            // may be missing yet.
+            // TiDB raises the version in one transaction and writes the diff in the next, so the newest diff may not
+            // exist yet.
             if diff.is_some() || diff_version < version {
                 self.tracker.add_diff(diff_version, diff, self.last_poll_ts);
             } else {
@@ -274,8 +273,7 @@ impl<K: SchemaStorage> SchemaFollower<K> {
         Ok(())
     }
 
-    /// Stores the databases and tables that no job and no diff contains, because they are older than the
-    /// history.
+    /// Stores the databases and tables that predate the history, and so appear in no job or diff.
     async fn read_snapshot(&self, read_ts: Ts) -> Result<(), FollowError> {
         let created = self.tracker.created_keys();
         for database in self.reader.databases(read_ts).await? {
@@ -312,7 +310,7 @@ impl<K: SchemaStorage> SchemaFollower<K> {
         Ok(())
     }
 
-    /// Reads the tables that versions up to `through` changed, but that no job of these versions contains.
+    /// Reads the tables that were changed by a version up to `through`, but are missing from that version's job.
     async fn read_tables_without_job(
         &self,
         through: SchemaVersion,
@@ -324,15 +322,15 @@ impl<K: SchemaStorage> SchemaFollower<K> {
             // The table stays the same until the next version that changes it.
             let table_ts = change.next_change.unwrap_or(read_ts);
             match self.reader.table(change.database, change.table, change.version, table_ts).await? {
-                // A DDL is running on the table. Its rows are decoded by the version before, and the job will
-                // contain the result.
+                // A DDL is running on the table. Rows are decoded with the previous version until the DDL's job
+                // provides the final definition.
                 Some(table) if !meta::has_no_running_ddl(&table.json) => {
                     tracing::debug!(table = %change.table, version = %change.version, "skipped a table that a DDL is changing");
                 }
                 Some(table) => objects.push(table),
                 None if change.was_dropped() => objects.push(change.drop_marker()),
-                // The table is missing at a time in the past: TiKV's GC may have deleted it. The history
-                // before describes it.
+                // The table is not visible at `table_ts`, perhaps because of TiKV's GC. Keep using its previous
+                // definition.
                 None => {
                     tracing::debug!(table = %change.table, version = %change.version, "no table of that version");
                 }
@@ -357,8 +355,8 @@ impl<K: SchemaStorage> SchemaFollower<K> {
         Ok(databases)
     }
 
-    /// Finds out which unique indexes TiDB still enforces while DDLs drop some. Reads the table as it is now,
-    /// which may be later than the version. That is safe, because TiDB never enforces such an index again.
+    /// Finds out which unique indexes TiDB still enforces during index drops. Reads the table's current state, which
+    /// may be newer than the version. This is safe, because TiDB never cancels an index drop.
     async fn read_enforced_indexes(
         &self,
         through: SchemaVersion,

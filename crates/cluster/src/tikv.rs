@@ -70,8 +70,8 @@ impl TikvClient {
             let answer = self.call_region(CALL_NAME, key, send, |answer| answer.region_error.as_ref()).await;
             let (answer, _) = answer?;
             match &answer.error {
-                // Treat an empty value as a missing key: no transaction stores one, and TiDB's own storage
-                // node returns one for a missing key.
+                // Treat an empty value as a missing key. Transactions never store empty values, and TiDB's built-in
+                // storage returns one for a missing key.
                 None => {
                     return Ok((!answer.not_found && !answer.value.is_empty()).then_some(answer.value));
                 }
@@ -172,8 +172,7 @@ impl TikvClient {
         Ok((pairs, region.end))
     }
 
-    /// Sends a request to the region of `key`. Follows the region if it moves, and repeats the request until
-    /// it succeeds or the time is up.
+    /// Sends a request to the region of `key`. Retries, following region moves, until it succeeds or times out.
     async fn call_region<R, Fut>(
         &self,
         call: &'static str,
@@ -299,7 +298,7 @@ fn backoff_for_locks() -> Backoff {
     Backoff::new(Duration::from_millis(20), Duration::from_millis(500), LOCK_TIMEOUT)
 }
 
-/// If the error is a lock, waits before the next attempt. Returns every other error.
+/// If `error` is a lock conflict, backs off before the next attempt. Fails on any other error, or on timeout.
 async fn wait_for_lock(
     call: &'static str,
     key: &[u8],

@@ -67,7 +67,7 @@ impl Tls {
         if loaded.changed_at != changed_at(&self.config) {
             match LoadedFiles::read(&self.config) {
                 Ok(renewed) => *loaded = renewed,
-                // The files cannot all be replaced at the same moment. The next connection tries again.
+                // The files may be only partly replaced so far. The next connection retries.
                 Err(error) => {
                     tracing::warn!(%error, "cannot use the changed certificates yet; new connections use the old ones")
                 }

@@ -34,9 +34,9 @@ impl TimestampBlock {
     }
 }
 
-/// Fetches blocks of timestamps. Repeats failed requests until a timeout.
+/// Fetches blocks of timestamps. Retries failed requests until a timeout.
 pub(crate) trait TimestampSource: Send + 'static {
-    /// Fetches `count` timestamps. The oracle must hand them out after this call began.
+    /// Fetches `count` timestamps. They must be allocated after this call begins, never prefetched.
     fn fetch(&mut self, count: u32) -> impl Future<Output = Result<TimestampBlock, Error>> + Send;
 }
 
@@ -45,7 +45,7 @@ struct TimestampRequest {
     reply: oneshot::Sender<Result<TimestampBlock, Error>>,
 }
 
-/// Combines the requests of callers that arrive while another request is running. Cheap to clone.
+/// Batches the calls that arrive while a request to the oracle is in flight. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Batcher {
     start_worker: Arc<dyn Fn(mpsc::UnboundedReceiver<TimestampRequest>) + Send + Sync>,

@@ -17,8 +17,8 @@ use crate::{EmbeddedCluster, Error};
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Fetches timestamps from the pump that runs the oracle. After a failure, reads again from the cluster's
-/// directory which pump that is.
+/// Fetches timestamps from the pump that runs the oracle. After a failure, looks up that pump's address again in the
+/// cluster's directory.
 #[derive(Debug)]
 pub(super) struct EmbeddedSource {
     cluster: EmbeddedCluster,

@@ -1,4 +1,4 @@
-//! Finds PD's leader, and repeats calls while the leader changes.
+//! Finds PD's leader, and retries calls across leader changes.
 
 use std::fmt;
 use std::future::Future;
@@ -21,9 +21,9 @@ use crate::tls::Tls;
 
 pub(super) type PdGrpcClient = pdpb::pd_client::PdClient<Channel>;
 
-/// The time limit of a call to one member, a server of PD.
+/// The timeout of a single call to one PD server.
 pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(3);
-/// The time limit of a call with all its attempts.
+/// The total timeout of a call, including retries.
 const TOTAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The pauses between attempts.
@@ -124,7 +124,7 @@ impl LeaderClient {
         last_leader.has_failed |= last_leader.leader.as_ref().is_some_and(|leader| leader.url == url);
     }
 
-    /// Calls the leader. Repeats the call, also at a new leader, until it succeeds or the time is up.
+    /// Calls the leader. Retries, following leader changes, until the call succeeds or times out.
     pub(super) async fn call<R, Fut>(
         &self,
         call: &'static str,
@@ -244,7 +244,7 @@ async fn find_leader(
             return Ok((cluster_id, Leader { url, grpc }));
         }
         for leader_url in leader_urls {
-            // The leader may have died, and the other members may not have noticed it yet.
+            // Probe the leader: it may have died without the other members noticing yet.
             match ask_members(&leader_url, tls).await {
                 Ok((grpc, _)) => return Ok((cluster_id, Leader { url: leader_url, grpc })),
                 Err(error) => last_error = error.to_string(),

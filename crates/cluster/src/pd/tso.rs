@@ -52,7 +52,7 @@ impl PdSource {
         };
         let mut stream = match self.stream.take() {
             Some(stream) => {
-                // If the stream is broken, the answer shows it.
+                // Ignore a send error: a broken stream also fails when we read the response.
                 let _ = stream.requests.send(request).await;
                 stream
             }
@@ -117,8 +117,8 @@ impl TimestampSource for PdSource {
     }
 }
 
-/// Checks PD's answer, which contains the last timestamp of the block. If PD has local oracles, the lowest
-/// bits of each timestamp are the number of the oracle.
+/// Validates PD's response, which holds the last timestamp of the block. With local TSO allocators, the lowest
+/// `suffix_bits` of each timestamp identify the allocator.
 fn parse_block(answer: &TsoResponse, count: u32) -> Result<TimestampBlock, String> {
     if answer.count != count {
         return Err(format!("{} timestamps instead of {count}", answer.count));

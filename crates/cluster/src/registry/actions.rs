@@ -1,6 +1,7 @@
-//! The action log of the cluster: what people have changed with binlogctl, and which binlogs a drainer left out because somebody allowed it.
+//! The cluster's action log. It records changes made with binlogctl, and binlogs that a drainer skipped with an
+//! operator's permission.
 //!
-//! It is a single entry of the registry, with the newest actions.
+//! The log is a single registry entry, which holds the most recent actions.
 
 use binlog_types::ActionEntry;
 use serde_json::Value;
@@ -13,11 +14,11 @@ const MAX_ACTIONS: usize = 200;
 
 const ENTRY: &str = "actions";
 
-/// The log as it is stored. Actions stay JSON, so that this version keeps what a later one adds to them.
+/// The stored log. Actions are kept as raw JSON, to preserve fields that newer versions add.
 type StoredActions = Vec<Value>;
 
 impl Registry {
-    /// Writes an action into the log. Replaces its earlier entry, if it has one, and an unreadable log.
+    /// Adds an action to the log, or updates the entry with the same id. An unreadable log is overwritten.
     ///
     /// # Errors
     /// When the registry cannot be reached.
@@ -31,7 +32,7 @@ impl Registry {
         self.update_entry(ENTRY, add).await.map(drop)
     }
 
-    /// The newest actions, the oldest of them first. Leaves out those that this version cannot read.
+    /// The logged actions, oldest first. Skips actions that this version cannot parse.
     ///
     /// # Errors
     /// When the registry cannot be reached, or the log is unreadable.

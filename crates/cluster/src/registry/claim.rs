@@ -1,4 +1,4 @@
-//! Takes a node's name during its start, after checking that no other process uses it.
+//! Claims a node's name at startup, after checking that no other process uses it.
 
 use std::time::Duration;
 
@@ -8,17 +8,17 @@ use tokio::time::{Instant, sleep};
 use super::{Backend, LeaseHolder, NameLease, Registry};
 use crate::{Error, NodeKind, NodeStatus};
 
-/// How long a node of the original, the Go version of TiDB Binlog, may still run after it last wrote its
-/// entry. The original's drainers need this time, too: they read the registry every ten seconds, and would
-/// use a pump's old address for ever if they missed that it was offline.
+/// How long after its last registry update a node of the original (the Go version of TiDB Binlog) may still be running.
+/// Original drainers also need this delay: they poll the registry every ten seconds, and keep a pump's old address
+/// forever unless they see the pump offline.
 const ORIGINAL_STOP_TIME: Duration = Duration::from_secs(12);
-/// How long a start still waits for a name that should be free.
+/// Extra time to wait for a name after it should have become free.
 const EXTRA_WAIT: Duration = Duration::from_secs(3);
 
 impl Registry {
-    /// Takes the name lease for a node that starts at `now`. If another process uses the name, this waits
-    /// until its lease has expired. If that process is an original, this waits until its entry has not
-    /// changed for 12 seconds. In a directory, this never waits, because a lock ends with its process.
+    /// Takes the name lease for a node that starts at `now`. If another process holds the lease, waits for it to
+    /// expire. Original nodes have no lease, so for them it waits until their entry is 12 seconds old. A directory
+    /// registry never waits, because file locks are released when their process exits.
     ///
     /// # Errors
     /// [`Error::NameInUse`] if another process still uses the name. Otherwise when the registry cannot be
@@ -55,8 +55,8 @@ impl Registry {
     }
 }
 
-/// Whether an original may still run with this entry. It has no name lease, but writes its entry every few
-/// seconds. It cannot run at `own_host`, because this process listens there.
+/// Whether `entry` may belong to an original node that is still running. Such a node has no name lease, but updates its
+/// entry every few seconds. It cannot be running at `own_host`, because this process listens there.
 fn is_recent_original(entry: &NodeStatus, own_host: &str, now_millis: u64) -> bool {
     let changed_at = Ts::new(u64::try_from(entry.update_ts).unwrap_or(0)).physical();
     let changed_recently = Duration::from_millis(now_millis.saturating_sub(changed_at)) < ORIGINAL_STOP_TIME;

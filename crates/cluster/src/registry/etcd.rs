@@ -1,9 +1,9 @@
 //! The registry in etcd.
 //!
-//! `/tidb-binlog/v1/pumps/ID` and `…/drainers/ID` contain the entries of nodes as JSON. They have no etcd
-//! lease, so they stay until somebody deletes them. Our name leases are under `/tidb-binlog/v1/alive/`: the
-//! original, the Go version of TiDB Binlog, could not read the lists of nodes if they had other keys.
-//! `/tidb-binlog/v1/hold` contains the [`Hold`](super::Hold), and `/tidb-binlog/v1/actions` the action log.
+//! `/tidb-binlog/v1/pumps/ID` and `…/drainers/ID` contain the entries of nodes as JSON. They have no etcd lease, so
+//! they stay until deleted. Name leases live separately, under `/tidb-binlog/v1/alive/`, because extra keys in the node
+//! lists would break the original (the Go version of TiDB Binlog). `/tidb-binlog/v1/hold` contains the
+//! [`Hold`](super::Hold), and `/tidb-binlog/v1/actions` the action log.
 
 use std::fmt;
 use std::future::Future;
@@ -30,14 +30,14 @@ const KEY_PREFIX: &str = "/tidb-binlog/v1";
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// The time limit of an operation with all its attempts.
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(10);
-/// How often to try a write if other processes change the same entry.
+/// The maximum number of attempts for a write that conflicts with other processes.
 const MAX_WRITE_ATTEMPTS: usize = 5;
 /// How often to read the list of etcd's members.
 const MEMBERS_INTERVAL: Duration = Duration::from_secs(30);
 
-/// A client for several endpoints of etcd. It uses one endpoint until a call fails there, and repeats the
-/// call at the next one. The client library would distribute the calls over all endpoints, so calls to a dead
-/// one would fail. Also finds members of etcd that are not in the settings.
+/// An etcd client with failover: it uses one endpoint until a call fails, then retries at the next. The client
+/// library's own load balancing would keep sending calls to dead endpoints. Also discovers etcd members that are not
+/// configured.
 pub(super) struct Etcd {
     endpoints: Mutex<Endpoints>,
     tls: Option<Arc<Tls>>,
@@ -84,7 +84,7 @@ impl Etcd {
         let mut listing = Listing::default();
         for pair in response.take_kvs() {
             let key = String::from_utf8_lossy(pair.key()).into_owned();
-            // Other tools may keep deeper keys, which are not nodes.
+            // Ignore nested keys, which other tools may have created.
             if key.strip_prefix(&prefix).is_none_or(|name| name.is_empty() || name.contains('/')) {
                 continue;
             }
@@ -137,7 +137,7 @@ impl Etcd {
         serde_json::from_slice(pair.value()).map(Some).map_err(Error::invalid_entry(key))
     }
 
-    /// See [`super::Registry::update_entry`]. Writes on the condition that nobody has changed the entry since it was read.
+    /// See [`super::Registry::update_entry`]. Uses compare-and-swap on the revision of the entry.
     pub(super) async fn update_entry<T: Serialize + DeserializeOwned>(
         &self,
         name: &str,
@@ -187,7 +187,7 @@ impl Etcd {
         for _ in 0..MAX_WRITE_ATTEMPTS {
             let response = self.read(&key).await?;
             let existing = response.kvs().first();
-            // An unreadable value belongs to nobody.
+            // An unreadable value does not block the claim.
             let other = existing.and_then(|kv| serde_json::from_slice::<LeaseHolder>(kv.value()).ok());
             if let Some(other) = other.filter(|other| !holder.may_replace(other)) {
                 return Err(LeaseHolder::name_in_use(&other));
@@ -254,8 +254,8 @@ impl Etcd {
         Ok(response.kvs().iter().filter_map(|kv| serde_json::from_slice(kv.value()).ok()).collect())
     }
 
-    /// Runs an operation, and repeats it after a failure. Repeating is safe: a put writes the same bytes
-    /// again, and an unused lease expires.
+    /// Runs an operation with retries. Retrying is safe: a put writes the same bytes again, and an unused lease
+    /// expires.
     async fn call<T, F, Fut>(&self, operation: &'static str, send: F) -> Result<T, Error>
     where
         F: Fn(Client) -> Fut,
@@ -333,7 +333,7 @@ impl Etcd {
         is_due
     }
 
-    /// Adds members of etcd that are not in the settings. Keeps former members, because calling one costs
+    /// Adds newly discovered etcd members to the endpoints. Former members are never removed, because calling one costs
     /// only a failed attempt.
     async fn add_members(&self, mut client: Client) {
         let members = match timeout(CALL_TIMEOUT, Box::pin(client.member_list())).await {

@@ -19,8 +19,8 @@ pub(crate) fn create_dir(dir: &Path) -> Result<(), Error> {
     fs::create_dir_all(dir).map_err(Error::file(dir, "cannot make the directory"))
 }
 
-/// Locks the directory for changes. Waits for other processes, but not longer than five seconds: one of them may be suspended. Dropping the result
-/// releases the lock.
+/// Locks the directory for changes, until the returned file is dropped. Gives up after five seconds, because the lock
+/// holder may be suspended.
 pub(crate) fn lock_dir(dir: &Path) -> Result<File, Error> {
     let path = dir.join("lock");
     let file = OpenOptions::new()
@@ -64,8 +64,7 @@ pub(crate) fn read_json<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, E
     }
 }
 
-/// Replaces a file. After a crash, either the old or the new file is complete. Call [`lock_dir`] before, and
-/// hold the lock until this returns.
+/// Replaces a file atomically and durably. The caller must hold the lock from [`lock_dir`].
 pub(crate) fn write_json<T: Serialize>(path: &Path, value: &T) -> Result<(), Error> {
     let bytes = serde_json::to_vec(value).map_err(Error::invalid_entry(path.display()))?;
     let temporary_path = path.with_added_extension("tmp");

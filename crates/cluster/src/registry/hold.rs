@@ -1,7 +1,7 @@
 //! The hold: an operator's order to all pumps to keep their binlogs until a certain time.
 //!
-//! It is a single entry of the registry, not an order to each pump. So it also reaches pumps that are down, and
-//! pumps that join later. Every pump reads it before each GC.
+//! The hold is a single registry entry, which every pump reads before each GC. It therefore also applies to pumps that
+//! are down or join later.
 
 use std::collections::BTreeMap;
 
@@ -19,10 +19,10 @@ const ENTRY: &str = "hold";
 pub struct Hold {
     /// When the hold ends, in the time of the cluster's oracle.
     pub end_ts: Ts,
-    /// The drainers that are paused during the hold. Somebody has to start them again.
+    /// The drainers that were paused for the hold. An operator must restart them.
     #[serde(default)]
     pub paused_drainers: Vec<NodeId>,
-    /// Who needs the hold, and until when. It lasts until the latest of these times.
+    /// Each holder's name and requested end time. The hold lasts until the latest of these times.
     #[serde(default)]
     pub holders: BTreeMap<String, Ts>,
 }
@@ -33,12 +33,12 @@ impl Hold {
         now < self.end_ts
     }
 
-    /// Creates the hold of one person.
+    /// Creates a hold with a single holder.
     pub fn new(holder: &str, end_ts: Ts) -> Self {
         Hold { end_ts, paused_drainers: Vec::new(), holders: BTreeMap::from([(holder.to_owned(), end_ts)]) }
     }
 
-    /// Extends this hold by another one: the later end, and the drainers of both.
+    /// Merges `other` into this hold: keeps the later end time, and the holders and paused drainers of both.
     pub(super) fn extend_by(&mut self, other: Hold) {
         self.end_ts = self.end_ts.max(other.end_ts);
         self.paused_drainers.extend(other.paused_drainers);
@@ -50,7 +50,7 @@ impl Hold {
         }
     }
 
-    /// Ends the hold of one person, or of everybody. The drainers stay in it, because somebody has to start them again.
+    /// Removes `holder`, or all holders if `None`. Keeps `paused_drainers`, because they still need a restart.
     pub(super) fn release(&mut self, holder: Option<&str>, now: Ts) {
         self.holders.retain(|name, end| holder.is_some_and(|holder| holder != name) && now < *end);
         self.end_ts = self.holders.values().copied().max().unwrap_or_default();
@@ -58,7 +58,7 @@ impl Hold {
 }
 
 impl Registry {
-    /// The last hold. It may have ended.
+    /// The most recent hold, which may have expired.
     ///
     /// # Errors
     /// When the registry cannot be reached, or the entry is unreadable.
@@ -66,8 +66,8 @@ impl Registry {
         self.read_entry(ENTRY).await
     }
 
-    /// Begins a hold, or extends an earlier one. Never shortens it. Replaces an unreadable entry. Returns the hold that is
-    /// valid now.
+    /// Starts a hold, or extends the existing one; never shortens it. Overwrites an unreadable entry. Returns the
+    /// resulting hold.
     ///
     /// # Errors
     /// When the registry cannot be reached.
@@ -80,7 +80,8 @@ impl Registry {
         self.update_entry(ENTRY, extend).await
     }
 
-    /// Ends the hold of one person, or of everybody if `holder` is `None`. Replaces an unreadable entry. Returns the hold that is valid now.
+    /// Removes `holder` from the hold, or all holders if `None`. Overwrites an unreadable entry. Returns the resulting
+    /// hold.
     ///
     /// # Errors
     /// When the registry cannot be reached.

@@ -1,8 +1,8 @@
-//! Name leases, which show the nodes that run now.
+//! Name leases, which show which nodes are running.
 //!
-//! The registry entries of the original, the Go version of TiDB Binlog, do not expire, so a killed node stays
-//! `online`. Therefore each of our nodes also holds a lease on its name. In etcd this is a key with a lease,
-//! in a directory a locked file. It ends with the process, and prevents a second process from using the name.
+//! Registry entries do not expire, as in the original (the Go version of TiDB Binlog), so a killed node stays `online`.
+//! Each of our nodes therefore also holds a lease on its name: a leased key in etcd, or a locked file in a directory.
+//! The lease ends with the process, and prevents a second process from using the name.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read as _, Seek as _, Write as _};
@@ -27,15 +27,15 @@ pub struct LeaseHolder {
     pub node_id: NodeId,
     /// Where others reach the node, as `host:port`.
     pub host: String,
-    /// Something that only one process at a time can own, for example the uuid of a pump's store.
+    /// The id of a resource that only one process can own at a time, such as the UUID of a pump's store.
     pub owner: String,
     /// A number that rises with each start of the same owner.
     pub incarnation: u64,
 }
 
 impl LeaseHolder {
-    /// Whether `other` is this process, or an earlier one of the same owner. Then this process may take its
-    /// lease.
+    /// Whether this holder may take over the lease of `other`: `other` is the same process, or an earlier incarnation
+    /// of the same owner.
     pub(super) fn may_replace(&self, other: &LeaseHolder) -> bool {
         self == other || (self.owner == other.owner && self.incarnation > other.incarnation)
     }
@@ -84,7 +84,7 @@ impl Registry {
         Ok(NameLease { registry: self.clone(), kind, holder, ttl, handle })
     }
 
-    /// Returns all nodes that hold a name lease, by name. The original's nodes have none.
+    /// Returns all nodes that hold a name lease, sorted by name. The original's nodes hold no lease.
     ///
     /// # Errors
     /// When the registry cannot be reached.
@@ -117,8 +117,8 @@ impl NameLease {
     /// Renews the lease until `stop`, then releases the name.
     ///
     /// # Errors
-    /// [`Error::NameInUse`] as soon as another process has taken the name. To take it back when it is free,
-    /// call this again.
+    /// [`Error::NameInUse`] as soon as another process has taken the name. Call `hold` again to reclaim the name once
+    /// it is free.
     pub async fn hold(&mut self, stop: impl Future<Output = ()>) -> Result<(), Error> {
         let mut stop = std::pin::pin!(stop);
         loop {
@@ -148,7 +148,7 @@ impl NameLease {
         self.revoke().await
     }
 
-    /// Ends the lease in etcd. The lock of a file ends when this value is dropped.
+    /// Revokes the etcd lease. A file lock is released only when `self` is dropped.
     async fn revoke(&self) -> Result<(), Error> {
         match (&self.handle, &self.registry.backend) {
             (Handle::Etcd(lease), Backend::Etcd(etcd)) => etcd.release(*lease).await,

@@ -14,7 +14,7 @@ use super::FollowError;
 use super::reader::MetaReader;
 use crate::{Oracle, PdClient, TikvClient};
 
-/// The comment in this row. It identifies the row, because the encoding of the row's key varies.
+/// The comment column of the setting's row. We match on it because the encoding of the row's key varies.
 const SETTING_COMMENT: &[u8] = b"If the new collations are enabled.";
 const DISABLED_VALUE: &[u8] = b"False";
 /// How many rows to read. The table has about twenty.

@@ -87,7 +87,7 @@ impl MetaReader {
         }
     }
 
-    /// Reads one database as an object of `version`. None: it does not exist.
+    /// Reads one database, and labels it with `version`. `None` if it does not exist.
     pub(super) async fn database(
         &self,
         id: i64,
@@ -116,7 +116,7 @@ impl MetaReader {
         Ok((tables, next_page_start(&pairs)))
     }
 
-    /// Reads one table as an object of `version`. None: it does not exist.
+    /// Reads one table, and labels it with `version`. `None` if it does not exist.
     pub(super) async fn table(
         &self,
         database: i64,

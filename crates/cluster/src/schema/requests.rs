@@ -9,12 +9,12 @@ use std::time::Duration;
 use binlog_types::{ClockHandle, JobId};
 use parking_lot::Mutex;
 
-/// How long to look for a job after the last request. It can take long, because TiDB moves a job into the
+/// How long to keep looking for a job after its last request. A job can appear late, because TiDB moves it into the
 /// history only when no transaction uses the old schema any more.
 const REQUEST_LIFETIME: Duration = Duration::from_secs(3600);
 /// The first pause between two attempts. It doubles each time.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
-/// How many jobs to look for at most. Some binlogs, such as those of `SETVAL`, never get a job.
+/// The maximum number of pending requests. Some binlogs, such as those of `SETVAL`, never get a job.
 const MAX_REQUESTS: usize = 4096;
 
 /// Jobs that a [`SchemaFollower`](super::SchemaFollower) has to find.
@@ -37,8 +37,7 @@ impl JobRequests {
         JobRequests { clock, requests: Mutex::default() }
     }
 
-    /// Requests a job. The next poll looks for it, and later polls less and less often, until it is found or
-    /// an hour is over.
+    /// Requests a job. Polls look for it with exponential backoff, until it is found or an hour has passed.
     pub fn add(&self, job: JobId) {
         let now = self.clock.monotonic();
         let mut requests = self.requests.lock();

@@ -12,8 +12,8 @@
 //! The newest version may even have no diff yet, because TiDB raises the version first. The tracker waits for
 //! the diff, too.
 //!
-//! When a pump joins a cluster, there may be tens of thousands of versions. So every method here goes through
-//! them only once.
+//! A pump that joins a cluster may face tens of thousands of versions, so every method makes at most one pass over
+//! them.
 
 mod diffs;
 
@@ -38,8 +38,8 @@ pub(super) struct VersionTracker {
     /// The last version of a finished job on each table or database, by [`object_key`].
     last_finished: HashMap<i64, SchemaVersion>,
     all_complete: bool,
-    /// After this version, the whole history is needed. Up to this version, only the jobs, which contain the
-    /// objects, and the diffs of partition exchanges.
+    /// The full history is needed only after this version. Up to it, only jobs and the diffs of partition exchanges are
+    /// needed.
     needed_after: SchemaVersion,
 }
 
@@ -48,12 +48,12 @@ struct OpenVersion {
     /// The version's diff. None: not read yet. Some(None): the version has none.
     diff: Option<Option<SchemaDiff>>,
     job: Option<JobVersion>,
-    /// A job on this table was rolled back with this version. The table is the same as before the job.
+    /// The table whose job was rolled back in this version. Its definition is the same as before the job.
     undone_table: Option<i64>,
     /// A job exchanged a partition. The job contains only one of the two tables; the diff names both.
     is_exchange: bool,
     first_seen: Option<Duration>,
-    /// The version is newer than this timestamp. Zero: not known.
+    /// A lower bound for the time at which the version was created; zero if unknown.
     newer_than: Ts,
 }
 
@@ -66,14 +66,14 @@ struct JobVersion {
     started_at: Ts,
 }
 
-/// A table that a version changed, although no job of this version contains the table.
+/// A table that was changed by a version, but is missing from that version's job.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct TableWithoutJob {
     pub(super) database: i64,
     pub(super) table: TableId,
     pub(super) version: SchemaVersion,
-    /// When the next version that changes the table began. Until then, TiKV has the table as this version
-    /// left it. None: no later version changes the table.
+    /// The start of the table's next change. A read at this timestamp returns the table as of `version`. `None` if no
+    /// later version changes the table.
     pub(super) next_change: Option<Ts>,
     /// Whether the version removed this table id.
     pub(super) id_removed: bool,
@@ -110,7 +110,7 @@ impl TableWithoutJob {
 pub(super) struct CreatedDatabase {
     pub(super) id: i64,
     pub(super) version: SchemaVersion,
-    /// The version is newer than this timestamp. Zero: not known.
+    /// A lower bound for the time at which the version was created; zero if unknown.
     pub(super) newer_than: Ts,
 }
 
@@ -120,12 +120,12 @@ pub(super) struct TableInDdl {
     pub(super) database: i64,
     pub(super) table: TableId,
     pub(super) version: SchemaVersion,
-    /// The version is newer than this timestamp. Zero: not known.
+    /// A lower bound for the time at which the version was created; zero if unknown.
     pub(super) newer_than: Ts,
 }
 
 impl TableInDdl {
-    /// Converts the enforced indexes into an object of this version.
+    /// Labels `enforced_indexes` with this version and, if known, its timestamp.
     pub(super) fn object_of_version(&self, enforced_indexes: SchemaObject) -> SchemaObject {
         let finished_ts =
             if self.newer_than == Ts::ZERO { enforced_indexes.finished_ts } else { self.newer_than.raw() };
@@ -133,7 +133,7 @@ impl TableInDdl {
     }
 }
 
-/// A key for tables and databases together: a table's id, or a database's negated id.
+/// Maps tables and databases into one key space: a table's id, or a database's negated id.
 pub(super) fn object_key(object: &SchemaObject) -> i64 {
     if object.kind == ObjectKind::Database as i32 { -object.id } else { object.id }
 }
@@ -212,9 +212,8 @@ impl VersionTracker {
         self.seen_jobs.insert(id);
     }
 
-    /// Skips the intermediate versions before the position from which the history is needed. That is
-    /// `version`, or the last version whose job had finished at `ts` if that one is higher. Call this after
-    /// all jobs were added.
+    /// Skips the intermediate versions up to `version`, or up to the last version whose job had finished at `ts`,
+    /// whichever is higher. Call this after adding all jobs.
     pub(super) fn skip_versions_before(&mut self, version: SchemaVersion, ts: Ts) {
         let is_done = |open: &OpenVersion| open.job.as_ref().is_some_and(|job| job.started_at <= ts);
         let last = self.versions.iter().rev().find(|(_, open)| is_done(open)).map(|(version, _)| *version);
@@ -244,14 +243,13 @@ impl VersionTracker {
         self.versions.entry(version).or_default();
     }
 
-    /// Returns the last version, up to `version`, through which the history is complete at the time `now`.
-    /// Notes when each version was first seen.
+    /// Returns the highest version, at most `version`, up to which the history is complete at `now`. Starts the timeout
+    /// of each version that it sees for the first time.
     pub(super) fn find_complete_through(&mut self, version: SchemaVersion, now: Duration) -> SchemaVersion {
         let finished = &self.last_finished;
         let mut through = self.complete_through;
         let mut complete = true;
-        // The waiting times of all versions run in parallel, so many versions without a job take no longer
-        // than one.
+        // The timeouts of all versions run concurrently, so many versions without a job cause only one delay.
         for (&open_version, open) in self.versions.range_mut(..=version) {
             let first_seen = *open.first_seen.get_or_insert(now);
             let is_settled = open.job.is_some()
@@ -279,7 +277,7 @@ impl VersionTracker {
     /// Returns the databases that versions up to `through` created, and whose jobs did not arrive in time.
     pub(super) fn databases_without_job(&self, through: SchemaVersion) -> Vec<CreatedDatabase> {
         let mut created = Vec::new();
-        // A database that a later version changed is no longer as it was created.
+        // Skip databases that a later version changed, because TiKV no longer shows their initial state.
         let mut changed = HashSet::new();
         for (&version, open) in self.versions.iter().rev() {
             let Some(Some(diff)) = &open.diff else { continue };
@@ -296,9 +294,9 @@ impl VersionTracker {
         created
     }
 
-    /// Returns the tables that versions up to `through` changed, but that are in no job of these versions.
+    /// Returns the tables that were changed by a version up to `through`, but are missing from that version's job.
     ///
-    /// A version without any job counts only if no later version names the table. Otherwise it is an
+    /// A version with no job at all is included only if no later version names the table. Otherwise it is an
     /// intermediate version, or changed nothing.
     pub(super) fn tables_without_job(
         &self,
@@ -306,8 +304,7 @@ impl VersionTracker {
         version: SchemaVersion,
     ) -> Vec<TableWithoutJob> {
         let mut without_job = Vec::new();
-        // The start of the next version that changes a table, if it is known. The loop starts at the newest
-        // version.
+        // For each table, the start time of its next change, if known. The loop runs from newest to oldest.
         let mut next_changes: HashMap<i64, Option<Ts>> = HashMap::new();
         for (&open_version, open) in self.versions.range(..=version).rev() {
             let diff = open.diff.as_ref().and_then(Option::as_ref);
@@ -325,8 +322,7 @@ impl VersionTracker {
                         }
                         (None, Some(_)) => false,
                     };
-                    // If it is not known when the next change began, this version of the table cannot be
-                    // read.
+                    // Without the start time of the next change, there is no timestamp at which to read this version.
                     if !is_wanted || next == Some(&None) {
                         continue;
                     }
@@ -353,8 +349,8 @@ impl VersionTracker {
     /// - for running DDLs, the tables whose unique indexes the caller has to read from TiKV.
     pub(super) fn enforced_indexes(&self, through: SchemaVersion) -> (Vec<SchemaObject>, Vec<TableInDdl>) {
         let (mut finished_ddls, mut running_ddls) = (Vec::new(), Vec::new());
-        // For each table, the unique indexes that are left after the next finished job. None: that job drops
-        // no unique index. The loop starts at the newest version, so the next job is already known.
+        // For each table, the unique indexes left after its next finished job; `None` if that job drops no unique
+        // index. The loop runs from newest to oldest, so it has already seen that job.
         let mut next_indexes: HashMap<i64, Option<&SchemaObject>> = HashMap::new();
         for (&version, open) in self.versions.iter().rev() {
             if let Some(Some(diff)) = &open.diff

@@ -16,7 +16,7 @@ pub(super) fn encode(key: &[u8]) -> Vec<u8> {
     let rest = groups.remainder();
     out.extend_from_slice(rest);
     out.resize(out.len() + GROUP_BYTES - rest.len(), 0);
-    // At most eight, so it fits into a byte.
+    // The padding is at most eight, so the cast is safe.
     out.push(FULL_GROUP_MARKER - (GROUP_BYTES - rest.len()) as u8);
     out
 }

@@ -20,8 +20,8 @@ pub struct CheckTxnStatus {
     pub primary: Vec<u8>,
     /// The transaction's start_ts.
     pub start_ts: StartTs,
-    /// The oracle's time, which decides whether the lock has expired. Never use [`Ts::MAX`]: it makes every
-    /// lock expire.
+    /// The oracle's current time, used to decide whether the lock has expired. Never pass [`Ts::MAX`], which expires
+    /// every lock.
     pub now: Ts,
     /// Also roll back a transaction that has neither a lock nor an outcome. This also kills a live
     /// transaction that has not locked its key yet.
@@ -40,8 +40,8 @@ pub enum TxnStatus {
     Committed(CommitTs),
     /// The transaction was rolled back, now or earlier.
     RolledBack,
-    /// There was neither a lock nor an outcome, so TiKV has rolled the transaction back, as requested. It may
-    /// have committed all the same, if TiKV's GC has deleted the outcome: see
+    /// TiKV found neither a lock nor an outcome, and wrote a rollback as requested. The transaction may still have
+    /// committed, if TiKV's GC has deleted the outcome: see
     /// [`PdClient::gc_safe_point`](crate::PdClient::gc_safe_point).
     RolledBackUnseen,
     /// There is neither a lock nor an outcome.

@@ -44,7 +44,7 @@ pub(super) struct Connection {
 #[derive(Debug)]
 pub(super) struct Regions {
     pd: PdClient,
-    /// The regions by their start keys, not encoded.
+    /// The cached regions, by raw (unencoded) start key.
     regions: Mutex<BTreeMap<Vec<u8>, RegionInfo>>,
     stores: Mutex<HashMap<u64, Connection>>,
 }
@@ -133,7 +133,7 @@ fn region_info(region: Region, leader: Option<Peer>) -> Result<Option<RegionInfo
         }
         codec::decode(key).ok_or_else(|| format!("its boundary {} has an unknown encoding", hex(key)))
     };
-    // During an election, PD names no leader. Then ask any peer, which soon knows the new one.
+    // During an election, PD reports no leader. Use any peer, which will redirect us to the new leader.
     let Some(leader) = leader.filter(|peer| peer.store_id != 0).or_else(|| region.peers.first().copied())
     else {
         return Ok(None);

@@ -5,8 +5,8 @@ use std::collections::HashMap;
 use binlog_catalog::meta::{SchemaDiff, job_type};
 use binlog_types::{SchemaVersion, TableId};
 
-/// Whether `version` is an intermediate one. It is if a later job on the same object has finished, because
-/// such jobs run one after the other.
+/// Whether `version` is an intermediate version: a later job on the same object has finished. Jobs on one object run
+/// sequentially.
 pub(super) fn is_intermediate(
     last_finished: &HashMap<i64, SchemaVersion>,
     version: SchemaVersion,
@@ -23,7 +23,7 @@ fn changes_of(diff: &SchemaDiff) -> impl Iterator<Item = (i64, TableId, i64, Tab
     std::iter::once(own_change).chain(diff.affected.iter().copied())
 }
 
-/// All tables that a diff names, as (database, table, whether only as an old id).
+/// All tables that a diff names, as (database, table, is_old_id). `is_old_id`: the id appears only as an old id.
 pub(super) fn tables_of(diff: &SchemaDiff) -> Vec<(i64, i64, bool)> {
     let new = changes_of(diff).map(|(database, table, ..)| (database, table.0, false));
     let old = changes_of(diff).map(|(database, _, old_database, old_table)| {
