@@ -35,9 +35,10 @@ impl HostPort {
     }
 }
 
-/// Checks PD's URLs, and returns them sorted and without duplicates. A URL consists of scheme, host and port.
-/// `default_https` decides the scheme of a bare `host:port` and of `pd://host:port`. With None, these are errors, as in the pump and the
-/// drainer of TiDB Binlog's Go version.
+/// Validates PD URLs (`scheme://host:port`), and returns them sorted and deduplicated.
+///
+/// `default_https` selects the scheme for a bare `host:port` and for `pd://host:port`. If it is `None`, both forms are
+/// rejected, as in the original pump and drainer.
 ///
 /// # Errors
 /// Describes the first invalid URL.

@@ -6,14 +6,14 @@ use std::ffi::OsString;
 use crate::program::{COMMON_GROUP, go_bool};
 use crate::{EarlyExit, Flag, Program, help};
 
-/// For an unknown flag, the error suggests the nearest one if it is at least this similar. 1: equal.
+/// The minimum similarity, from 0 to 1, for suggesting a flag in place of an unknown one.
 const MIN_SIMILARITY: f64 = 0.8;
 
 /// The values on a command line.
 #[derive(Debug, Default)]
 pub(crate) struct Arguments {
-    /// The value of each flag by its name. Has all values of a repeated flag, separated by commas, if the flag
-    /// is `repeatable`, and otherwise only the last one.
+    /// Flag values by name. If a flag is given several times, the last value wins. The values of a `repeatable` flag
+    /// are joined with commas instead.
     pub(crate) values: BTreeMap<&'static str, String>,
     /// The first word that is not a flag. Parsing ends there, as in Go.
     pub(crate) first_non_flag: Option<String>,

@@ -8,7 +8,7 @@ use crate::{Flag, Program};
 pub enum Shell {
     /// Bash 4 or newer, with or without the package bash-completion.
     Bash,
-    /// Zsh. The file must be in its `fpath`, with the name of the program after an underscore.
+    /// Zsh. Install the script as `_PROGRAM` in a directory of `fpath`.
     Zsh,
     /// Fish.
     Fish,
@@ -36,8 +36,8 @@ case $words[2] in
 _arguments !FIRST_WORD!$flags
 "#;
 
-/// Writes the script that completes `program` in a shell. `commands` are the commands of the program, each with its own flags. If the
-/// user has not typed a command, the script completes the flags of `program`.
+/// Generates the completion script for `program`. `commands` lists its subcommands, each with its own flags. Without a
+/// subcommand, the script completes the flags of `program`.
 pub fn completion_script(shell: Shell, program: &Program, commands: &[(&str, &Program)]) -> String {
     match shell {
         Shell::Bash => bash_script(program, commands),
@@ -75,7 +75,7 @@ fn zsh_script(program: &Program, commands: &[(&str, &Program)]) -> String {
     script.replace("!NAME!", program.name)
 }
 
-/// Describes a flag in the language of `_arguments`, which is a function of zsh.
+/// Formats a flag as a spec for zsh's `_arguments` function.
 fn zsh_argument(flag: &Flag) -> String {
     let escaped = |text: &str, special: &[char]| {
         text.chars().fold(String::new(), |mut out, character| {

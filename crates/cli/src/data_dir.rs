@@ -5,8 +5,7 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
-/// The exclusive lock of a data directory. The system releases it when this is dropped, or when the process
-/// ends.
+/// An exclusive lock on a data directory. Released on drop, or when the process exits.
 #[derive(Debug)]
 pub struct DirLock {
     _file: File,
@@ -50,19 +49,19 @@ impl DirLock {
     }
 }
 
-/// A shared lock of a data directory: several processes may read it, and none may start to write. Nothing in
-/// the directory is created or changed.
+/// A shared lock on a data directory. It allows other readers and keeps writers out. Taking it does not modify the
+/// directory.
 #[derive(Debug)]
 pub struct ReadLock {
     _file: Option<File>,
 }
 
 impl ReadLock {
-    /// Locks a data directory. `dir` may also be the directory `binlog` in it. Does nothing if the data directory
-    /// has no file `.lock`.
+    /// Locks a data directory. `dir` is either the data directory or its `binlog` subdirectory. Does nothing if there
+    /// is no `.lock` file.
     ///
     /// # Errors
-    /// [`DirLockError::InUse`] if another process may write to the directory.
+    /// [`DirLockError::InUse`] if another process holds the exclusive lock.
     pub fn take(dir: &Path) -> Result<Self, DirLockError> {
         let parent = dir.parent().filter(|_| dir.file_name().is_some_and(|name| name == "binlog"));
         for dir in [Some(dir), parent].into_iter().flatten() {
@@ -70,7 +69,7 @@ impl ReadLock {
             match file.try_lock_shared() {
                 Ok(()) => return Ok(ReadLock { _file: Some(file) }),
                 Err(TryLockError::WouldBlock) => return Err(DirLockError::InUse(dir.to_owned())),
-                // The file system has no locks, so no pump holds one there.
+                // The file system does not support locks, so no pump can hold one.
                 Err(TryLockError::Error(_)) => {}
             }
         }
@@ -87,7 +86,7 @@ pub fn hostname() -> io::Result<String> {
 /// returns, the new content is durable.
 ///
 /// # Errors
-/// When the file system fails. The old file is unchanged then.
+/// When the file system fails. The file is unchanged, unless only the final sync of the directory failed.
 pub fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let temporary = path.with_added_extension("tmp");
     let mut file = OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(&temporary)?;

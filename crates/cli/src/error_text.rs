@@ -2,8 +2,8 @@
 
 use binlog_types::message_without_values;
 
-/// Returns the text of an error and of its causes, with colons between them. Some errors already contain the text of their
-/// cause: then it is not repeated. Leaves out values of rows if they are hidden ([`binlog_types::hide_values`]).
+/// Joins the messages of an error and its causes with colons. Skips a cause whose message is already included. Omits
+/// row values if they are hidden ([`binlog_types::hide_values`]).
 pub fn error_text(error: &anyhow::Error) -> String {
     let mut text = error.to_string();
     for cause in error.chain().skip(1).map(ToString::to_string) {

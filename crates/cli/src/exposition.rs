@@ -1,6 +1,6 @@
 //! Formats the bucket bounds of histograms in Prometheus metrics as Go programs do.
 //!
-//! A bound is a label, and labels are texts. If one pump writes `5e-05` and another one `0.00005`, dashboards
+//! Bounds are label values, which are compared as strings. If one pump writes `5e-05` and another `0.00005`, dashboards
 //! show two buckets.
 
 use std::fmt::Write as _;
@@ -29,7 +29,7 @@ pub fn with_go_bucket_bounds(exposition: &str) -> String {
     out
 }
 
-/// Formats a number as Go's `%g`: with the fewest digits, and with an exponent below 1e-4 and from 1e6 on.
+/// Formats a number like Go's `%g`: shortest digits, with an exponent if it is below 1e-4 or at least 1e6.
 fn go_number(number: f64) -> String {
     if number.is_infinite() {
         return if number > 0.0 { "+Inf" } else { "-Inf" }.to_owned();

@@ -23,10 +23,10 @@ pub enum FlagKind {
 /// `Flag::integer("heartbeat-interval", "SECONDS", "How often …").default("2")`.
 #[derive(Clone, Copy, Debug)]
 pub struct Flag {
-    /// The name on the command line, without dashes. Empty: only the file can have this setting.
+    /// The name on the command line, without dashes. Empty for a file-only setting.
     pub name: &'static str,
-    /// The dotted key in the TOML file. `*` stands for any name. Empty: the file cannot have this setting,
-    /// and the loaded settings have its value under `name`.
+    /// The dotted key in the TOML file; `*` matches any name. If empty, the setting is not allowed in the file, and its
+    /// value is loaded under `name`.
     pub key: &'static str,
     /// Decides how the value is parsed.
     pub kind: FlagKind,
@@ -38,7 +38,7 @@ pub struct Flag {
     pub help: &'static str,
     /// Whether a repeated flag adds to the list. Otherwise only the last value counts.
     pub repeatable: bool,
-    /// The value if the user writes only the flag's name. Empty: the flag needs a value.
+    /// The value of the flag when it is given without one. If empty, a value is required.
     pub implied_value: &'static str,
 }
 
@@ -67,13 +67,13 @@ impl Flag {
         Flag::new(name, FlagKind::Bool, "BOOL", help).default("false").implied_value("true")
     }
 
-    /// A setting that only the file can have.
+    /// A setting that exists only in the configuration file.
     pub const fn in_file(key: &'static str, value_name: &'static str, help: &'static str) -> Self {
         Flag { name: "", ..Flag::new(key, FlagKind::FileOnly, value_name, help) }
     }
 
-    /// A flag of the Go version of TiDB Binlog that has no effect here. `kind` is [`FlagKind::IgnoredValue`], or [`FlagKind::IgnoredBool`]
-    /// for a switch.
+    /// A flag that is accepted only for compatibility with the Go version. `kind` is [`FlagKind::IgnoredBool`] for a
+    /// switch, otherwise [`FlagKind::IgnoredValue`].
     pub const fn ignored(name: &'static str, kind: FlagKind) -> Self {
         let implied_value = if matches!(kind, FlagKind::IgnoredBool) { "true" } else { "" };
         Flag::new(name, kind, "", "Ignored.").key("").implied_value(implied_value)
@@ -91,13 +91,13 @@ impl Flag {
         Flag { default, ..self }
     }
 
-    /// Lets users repeat the flag: each one adds to the list. Otherwise only the last one counts, as in the Go version of TiDB Binlog.
+    /// Makes repeated uses of the flag accumulate. By default the last one wins, as in the Go version.
     #[must_use]
     pub const fn repeatable(self) -> Self {
         Flag { repeatable: true, ..self }
     }
 
-    /// Sets the value for a user who writes only the flag's name.
+    /// Sets the value of the flag when it is given without one.
     #[must_use]
     pub const fn implied_value(self, implied_value: &'static str) -> Self {
         Flag { implied_value, ..self }
@@ -133,7 +133,7 @@ impl Group {
         Group::new("Compatibility", flags).note(note).names_only()
     }
 
-    /// Makes the help list only the names of the flags. The reference has their texts.
+    /// Makes the help list only the flag names. Their descriptions still appear in the configuration reference.
     #[must_use]
     pub const fn names_only(self) -> Self {
         Group { names_only: true, ..self }

@@ -1,8 +1,8 @@
 //! Decides who may call the HTTP endpoints that change a node or show its data.
 //!
-//! By default, anybody can call the endpoints that exist in the Go version of TiDB Binlog ("the original"),
-//! because its `binlogctl` sends no token. `http-guard-all` protects them, too. Other endpoints are always
-//! protected if they change something or show rows.
+//! The endpoints inherited from the Go version of TiDB Binlog ("the original") are open by default, because its
+//! `binlogctl` sends no token. Set `http-guard-all` to protect them. New endpoints are always protected if they change
+//! something or show rows.
 
 use std::path::PathBuf;
 
@@ -47,12 +47,12 @@ impl HttpGuard {
         Ok(guard)
     }
 
-    /// Adds the check of callers to all routes.
+    /// Requires authorisation for all `routes`.
     pub fn protect<S: Clone + Send + Sync + 'static>(&self, routes: Router<S>) -> Router<S> {
         routes.route_layer(from_fn_with_state(self.clone(), check_request))
     }
 
-    /// Adds the check to endpoints of the original, if `http-guard-all` is set.
+    /// Requires authorisation for the original's endpoints, but only if `http-guard-all` is set.
     pub fn protect_originals<S: Clone + Send + Sync + 'static>(&self, routes: Router<S>) -> Router<S> {
         if self.guards_originals { self.protect(routes) } else { routes }
     }
@@ -93,7 +93,7 @@ pub fn read_token(path: &std::path::Path) -> Result<String, TokenError> {
     }
 }
 
-/// Compares in constant time, so that callers cannot guess the token from the duration.
+/// Compares in constant time, to prevent timing attacks on the token.
 fn equal_in_constant_time(sent: &[u8], token: &[u8]) -> bool {
     sent.len() == token.len()
         && sent.iter().zip(token).fold(0, |difference, (a, b)| difference | (a ^ b)) == 0

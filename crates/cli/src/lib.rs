@@ -1,11 +1,10 @@
 //! The parts that all programs share: settings, log, signals, addresses, TLS for servers, access
 //! control of HTTP endpoints, metrics of the process, and locks of data directories.
 //!
-//! Each [`Program`] has one table of settings ([`Flag`]s in [`Group`]s). It defines the command line, the
-//! keys of the configuration file, the environment variables, the help, the manual page, the completions of
-//! shells, and `docs/configuration.md`. [`Program::load`]
-//! reads the settings into the program's own `Config`. The command line overrides the environment, the
-//! environment overrides the file, and the file overrides the defaults.
+//! Each [`Program`] has one table of settings ([`Flag`]s in [`Group`]s). The table defines the command line,
+//! configuration keys, environment variables, help, manual page, shell completions and `docs/configuration.md`.
+//! [`Program::load`] reads the settings into the program's own `Config`. The command line overrides the environment,
+//! the environment overrides the file, and the file overrides the defaults.
 
 mod address;
 mod arguments;

@@ -30,17 +30,17 @@ pub enum LogTo {
     Stderr,
 }
 
-/// The `tracing` target of lines that the log contains at any log level.
+/// Lines with this `tracing` target are logged regardless of the log level.
 const ALWAYS_LOGGED: &str = "always";
 
-/// Starts the log. `level` is debug, info, warn, error or fatal, in upper or lower case; empty means info. If
-/// `file` is empty, the log goes to `output`. A log file is renamed at 300 MiB.
+/// Starts the log. `level` is debug, info, warn, error or fatal, in upper or lower case; empty means info. If `file` is
+/// empty, the log goes to `output`. A log file is rotated at 300 MiB.
 ///
 /// # Errors
 /// When the level is unknown, the file cannot be opened, or the log has already been started.
 pub fn init_logging(level: &str, file: &str, output: LogTo) -> anyhow::Result<()> {
     let level = parse_level(level)?;
-    // At the level debug, libraries log too much.
+    // Cap libraries at info, because their debug output is too verbose.
     let library_level = level.min(LevelFilter::INFO);
     let targets = Targets::new()
         .with_default(library_level)
@@ -49,9 +49,8 @@ pub fn init_logging(level: &str, file: &str, output: LogTo) -> anyhow::Result<()
     install(targets, file, output, LineFormat::Unified)
 }
 
-/// Like [`init_logging`], for a program that a user runs in a terminal. The terminal shows the lines of
-/// `crates`, and only warnings and errors of other crates. At the level debug, or in a file, nothing is left
-/// out. In a terminal, lines have no time and no source file.
+/// Like [`init_logging`], for interactive programs. Crates outside `crates` log only warnings and errors, and lines on
+/// a terminal omit the time and source file. With a log file or at debug level, behaves exactly like `init_logging`.
 pub fn init_terminal_logging(crates: &[&str], level: &str, file: &str, output: LogTo) -> anyhow::Result<()> {
     let parsed_level = parse_level(level)?;
     if !file.is_empty() || parsed_level > LevelFilter::INFO {
@@ -131,7 +130,7 @@ pub(crate) enum LineFormat {
 }
 
 impl LineFormat {
-    /// The form for programs that users run in a terminal. Scripts may parse what goes elsewhere.
+    /// Picks `Brief` if `output` is a terminal. Redirected output stays `Unified`, because scripts may parse it.
     pub(crate) fn of(output: LogTo) -> Self {
         let is_terminal = match output {
             LogTo::Stdout => std::io::stdout().is_terminal(),
@@ -183,7 +182,7 @@ fn formatted_time() -> String {
 struct EventText {
     is_brief: bool,
     message: String,
-    /// All fields, formatted as ` [name=value]`. For people, an error is `: error`.
+    /// All fields, formatted as ` [name=value]`. In the brief format, the field `error` is written as `: value`.
     fields: String,
 }
 

@@ -30,11 +30,11 @@ fn host_name() -> String {
     hostname().unwrap_or_else(|_| "an unknown host".to_owned())
 }
 
-/// Returns the name of the user, and who has become this user with sudo.
+/// Returns the user's name. Under sudo, includes the invoking user: `anna as root`.
 fn user_name(env: impl Fn(&str) -> Option<String>) -> String {
     let id = rustix::process::getuid().as_raw();
     let users = fs::read_to_string("/etc/passwd").unwrap_or_default();
-    // The file lacks users of a directory service.
+    // Users from a directory service such as LDAP are not in `/etc/passwd`.
     let name = name_in_passwd(&users, id).or_else(|| env("USER")).unwrap_or_else(|| format!("user {id}"));
     match env("SUDO_USER").filter(|sudo_user| !sudo_user.is_empty() && *sudo_user != name) {
         Some(sudo_user) => format!("{sudo_user} as {name}"),
@@ -50,7 +50,8 @@ fn name_in_passwd(users: &str, id: u32) -> Option<String> {
     })
 }
 
-/// Writes a command line as one would type it, without secrets. If values of rows are hidden, the conditions that select rows are, too.
+/// Formats a command line with shell quoting, and redacts secrets. If row values are hidden, also redacts `-where` and
+/// `-key`.
 fn command_text(args: &[String]) -> String {
     let mut args = args.iter();
     let program = args.next().map(Path::new).and_then(Path::file_name).unwrap_or_default();

@@ -33,8 +33,8 @@ pub struct Program {
     pub env_prefix: &'static str,
     /// The settings, in the order of the help.
     pub groups: &'static [Group],
-    /// Flags that only other commands use, separated by commas, and a reason such as "belongs to a restore". On the command
-    /// line, this program refuses them with that reason. In the file and in the environment, it ignores them.
+    /// Flags that apply only to other commands, as pairs of comma-separated names and a reason such as "belongs to a
+    /// restore". They are rejected on the command line, and ignored in the file and the environment.
     pub flags_of_other_commands: &'static [&'static [(&'static str, &'static str)]],
 }
 
@@ -59,13 +59,13 @@ const WILDCARD: &str = "*";
 
 /// A key that the configuration file may have.
 struct KnownKey {
-    /// The last part of the key, with upper and lower case as in the program's settings. None: as in the file.
+    /// The canonical spelling of the key's last part. `None` for a wildcard, which keeps the file's spelling.
     spelling: Option<&'static str>,
     /// The setting that the key belongs to. None: the key is a table that contains settings.
     flag: Option<&'static Flag>,
 }
 
-/// Why a program ends before it has started.
+/// Why a program exits before doing its work.
 #[derive(Debug, PartialEq, Eq)]
 pub enum EarlyExit {
     /// The version or the settings: printed to stdout, exit code 0.
@@ -201,7 +201,7 @@ impl Program {
         self.groups.iter().flat_map(|group| group.flags)
     }
 
-    /// The flags that the program accepts on its command line, with those that every program has.
+    /// The flags that the program accepts on its command line, including the common ones.
     pub(crate) fn accepted_flags(&self) -> impl Iterator<Item = &'static Flag> {
         let flags = self.flags().chain(COMMON_GROUP.flags);
         flags.filter(|flag| !flag.name.is_empty() && self.refusal_reason(flag).is_none())
@@ -257,7 +257,7 @@ impl Program {
         )))
     }
 
-    /// Merges the table at `path` of the file into the settings, and collects the keys that no setting has.
+    /// Merges `file`, the TOML table at `path`, into `settings`. Adds unrecognised keys to `unknown_keys`.
     fn merge_table(
         &self,
         settings: &mut Table,
@@ -308,8 +308,7 @@ impl Program {
         }
     }
 
-    /// Finds a key of the file in the settings. Upper and lower case are equal, as in the Go version of TiDB
-    /// Binlog.
+    /// Finds the setting for a key of the file. Ignores case, as the Go version of TiDB Binlog does.
     fn find_key(&self, path: &[String]) -> Option<KnownKey> {
         let mut parent_table = None;
         for flag in self.flags().filter(|flag| !flag.key.is_empty()) {

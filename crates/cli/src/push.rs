@@ -8,8 +8,8 @@ use tokio::time::timeout;
 
 const PUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Pushes the text that `gather` returns, once every interval, until the future is dropped. Logs a failure only
-/// if it differs from the one before.
+/// Pushes the output of `gather` every `interval`, until the future is dropped. Consecutive identical failures are
+/// logged only once.
 pub async fn push_metrics(
     address: &str,
     instance: &str,

@@ -2,8 +2,8 @@
 
 use crate::{Flag, Group, Program};
 
-/// Lists all settings of a program. `commands` has several entries if the program's commands accept different
-/// settings. The row of a setting then names the commands that accept it, if not all do.
+/// Lists all settings of a program. Pass several `commands` if they accept different settings. If a setting does not
+/// apply to all commands, its row says which ones accept it.
 pub fn markdown_reference(commands: &[(&str, &Program)]) -> String {
     let mut groups: Vec<&Group> = Vec::new();
     for group in commands.iter().flat_map(|(_, program)| program.groups) {

@@ -1,4 +1,4 @@
-//! A log file that is renamed when it is full, as in the Go version of TiDB Binlog.
+//! A log file that is rotated by size, as in the Go version of TiDB Binlog.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use jiff::Zoned;
 
-/// When a log file is full, as in the Go version: 300 MiB.
+/// The size at which a log file is rotated: 300 MiB, as in the Go version.
 pub(crate) const MAX_LOG_BYTES: u64 = 300 << 20;
 
 /// Appends lines to a file. If a line would exceed `max_bytes`, the file is renamed to
@@ -17,7 +17,7 @@ pub(crate) const MAX_LOG_BYTES: u64 = 300 << 20;
 pub(crate) struct RotatingFile {
     path: PathBuf,
     file: File,
-    /// Bytes in the file. After a failed rename, bytes since then.
+    /// The file's size in bytes. Reset to 0 after a failed rotation, to delay the next attempt.
     size: u64,
     max_bytes: u64,
 }

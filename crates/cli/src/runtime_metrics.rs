@@ -1,7 +1,6 @@
-//! Reports memory and threads under the names of Go's metrics, which the dashboards of TiDB Binlog's
-//! Go version use.
+//! Reports memory and thread statistics under Go's metric names, so that the original's dashboards keep working.
 //!
-//! Metrics of Go's garbage collector and of other things that only Go has are always 0.
+//! Metrics with no equivalent in Rust, such as those of the garbage collector, are always 0.
 
 use std::fs;
 use std::sync::Arc;
@@ -13,7 +12,7 @@ use prometheus::{Counter, Gauge, GaugeVec, Opts};
 use tikv_jemalloc_ctl::{Access, AsName as _, Mib, epoch, stats};
 use tokio::runtime::Handle;
 
-/// jemalloc's name for all arenas together.
+/// jemalloc's pseudo arena index for statistics summed over all arenas.
 const ALL_ARENAS: usize = 4096;
 
 /// Names and help texts of the metrics that are always 0.
@@ -44,7 +43,7 @@ impl RuntimeMetrics {
         Ok(RuntimeMetrics { runtimes: Arc::default(), tasks: Gauge::with_opts(tasks)? })
     }
 
-    /// Counts the tasks of this runtime, too.
+    /// Includes the tasks of `runtime` in `go_goroutines`.
     pub fn add_runtime(&self, runtime: Handle) {
         self.runtimes.lock().push(runtime);
     }
@@ -143,8 +142,8 @@ impl AllocationTotals {
         Ok(totals)
     }
 
-    /// Adds the counters of the first `classes` size classes. In jemalloc's names, the number of the class is the
-    /// third part of `size_name`, and the fifth part of `counter_names`.
+    /// Adds the counters of the first `classes` size classes. The class index is the third component of `size_name`,
+    /// and the fifth component of each of `counter_names`.
     fn add_size_classes(
         &mut self,
         classes: u32,
@@ -166,7 +165,7 @@ impl AllocationTotals {
     }
 }
 
-/// The metric of garbage collections, as Go reports it before the first one.
+/// An empty `go_gc_duration_seconds` summary, as Go reports it before its first collection.
 fn gc_summary() -> MetricFamily {
     let quantile = |rank| {
         let mut quantile = Quantile::default();
@@ -191,7 +190,7 @@ fn thread_count() -> u64 {
     line.and_then(|count| count.trim().parse().ok()).unwrap_or(0)
 }
 
-/// Without a limit, returns the largest number, as Go does.
+/// The address space limit in bytes; `u64::MAX` if unlimited, as in Go.
 fn virtual_memory_limit() -> f64 {
     rustix::process::getrlimit(rustix::process::Resource::As).current.unwrap_or(u64::MAX) as f64
 }

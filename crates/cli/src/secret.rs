@@ -6,7 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 const IV_LEN: usize = 16;
-/// The Go version's key if `BINLOG_SECRET_KEY` is not set. It is public, so it protects no passwords.
+/// The Go version's default key, used if `BINLOG_SECRET_KEY` is not set. It is public, so it offers no protection.
 const DEFAULT_KEY: &str = "a529b7665997f043a30ac8fadcb51d6aa032c226ab5b7750530b12b8c1a16a48";
 
 /// A key for passwords in configuration files.

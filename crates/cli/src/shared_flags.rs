@@ -9,7 +9,7 @@ pub const HTTP_TOKEN_FILE: Flag = Flag::text(
     "A file with a token that lets other machines call the protected endpoints. Default: only this machine may call them.",
 );
 
-/// Protects the other HTTP endpoints, too.
+/// Also protects the HTTP endpoints inherited from the Go version.
 pub const HTTP_GUARD_ALL: Flag = Flag::switch(
     "http-guard-all",
     "Also protect the endpoints that the binlogctl of TiDB Binlog's Go version uses. It can then call them only from this machine.",

@@ -6,7 +6,7 @@ use crate::Program;
 
 pub(crate) const REDACTED: &str = "******";
 
-/// Whether the value of this key is a secret. The path of a file is none.
+/// Whether this key holds a secret. Keys ending in `file` hold only a path.
 pub(crate) fn is_secret(key: &str) -> bool {
     let key = key.to_ascii_lowercase();
     !key.ends_with("file") && ["password", "secret", "token"].iter().any(|word| key.contains(word))
@@ -21,7 +21,7 @@ pub fn without_password(text: &str) -> String {
     }
 }
 
-/// Finds a secret that is not text, such as `password = 123`. An error of serde would show its value.
+/// Finds a secret that is not a string, such as `password = 123`. Serde's type error would reveal the value.
 pub(crate) fn find_unquoted_secret(table: &Table) -> Option<&str> {
     table.iter().find_map(|(key, value)| match value {
         Value::Table(inner) => find_unquoted_secret(inner),
@@ -31,7 +31,7 @@ pub(crate) fn find_unquoted_secret(table: &Table) -> Option<&str> {
     })
 }
 
-/// Replaces all secrets in a value, at any depth. Leaves empty ones, to show that they are not set.
+/// Redacts all secrets, recursively. Empty secrets stay empty, to show that they are not set.
 fn redact(value: &mut Value) {
     match value {
         Value::Table(table) => {
@@ -56,7 +56,7 @@ pub(crate) fn without_secrets(table: &Table) -> Table {
     }
 }
 
-/// Writes the settings as a configuration file. Settings that the file cannot have become comments.
+/// Formats the settings as a configuration file. Settings without a file key are written as comments.
 pub(crate) fn as_toml_file(program: &Program, table: &Table) -> Result<String, toml::ser::Error> {
     let mut table = without_secrets(table);
     let mut text = format!(

@@ -2,9 +2,9 @@
 
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Catches the signals HUP, INT, TERM and QUIT from now on. Call it in a Tokio runtime. The returned future
-/// gives the name of the first signal. After that, a second signal ends the process at once. This is safe,
-/// because all acknowledged data is durable.
+/// Installs handlers for HUP, INT, TERM and QUIT immediately. Must be called within a Tokio runtime. The returned
+/// future resolves to the name of the first signal. A second signal exits the process at once, which is safe because
+/// all acknowledged data is durable.
 pub fn catch_signals() -> std::io::Result<impl Future<Output = &'static str> + Send> {
     let mut hangup = signal(SignalKind::hangup())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
@@ -30,7 +30,7 @@ pub fn catch_signals() -> std::io::Result<impl Future<Output = &'static str> + S
     })
 }
 
-/// Like [`catch_signals`], but starts to catch the signals only when it is polled.
+/// Like [`catch_signals`], but installs the handlers only when first polled.
 pub async fn shutdown_signal() -> std::io::Result<&'static str> {
     Ok(catch_signals()?.await)
 }

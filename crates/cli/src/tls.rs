@@ -1,5 +1,5 @@
-//! TLS of HTTP and gRPC servers, and of HTTP clients. Servers read renewed certificates, and check the
-//! common names of clients.
+//! TLS for HTTP and gRPC servers, and for HTTP clients. Servers reload renewed certificates, and check the common names
+//! of clients.
 
 mod allowed;
 mod common_name;
@@ -31,7 +31,7 @@ pub struct TlsError(String);
 /// How long a client may take for the handshake, as in the Go version of TiDB Binlog.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Accepts clients: makes the TLS handshake if the settings turn on TLS. Cheap to clone.
+/// Performs the server side of the TLS handshake, if TLS is enabled. Cheap to clone.
 #[derive(Clone)]
 #[allow(missing_debug_implementations, reason = "rustls' acceptor has none")]
 pub struct Handshake {
@@ -137,7 +137,7 @@ impl ResolvesServerCert for ServerCertificate {
         if modified_at != loaded.modified_at {
             match read_certified_key(&self.cert_path, &self.key_path, &self.provider) {
                 Ok(key) => *loaded = LoadedCertificate { modified_at, key: Arc::new(key) },
-                // Certificate and key cannot be replaced at the same moment. The next handshake tries again.
+                // Only one of certificate and key may have been replaced so far. The next handshake retries.
                 Err(error) => {
                     tracing::warn!(%error, "cannot use the changed certificate yet; new connections use the old one")
                 }

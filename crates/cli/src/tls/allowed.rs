@@ -26,9 +26,9 @@ impl AllowedNames {
         AllowedNames { names, roots, algorithms }
     }
 
-    /// Checks the certificates that a client has sent. As in the Go version of TiDB Binlog, any certificate of
-    /// the chain may have the name, also that of the authority. A client can send unrelated certificates, too.
-    /// So this verifies the chain again, and ignores certificates outside it.
+    /// Checks that a certificate in the client's chain has an allowed name. As in the Go version of TiDB Binlog, the
+    /// CA's name counts too. `sent` may include unrelated certificates, so this verifies the chain again and considers
+    /// only certificates on the verified path.
     pub(super) fn check(&self, sent: &[CertificateDer<'_>]) -> Result<(), String> {
         let (client_cert, others) = sent.split_first().ok_or("the client sent no certificate")?;
         let auth_error = |e: webpki::Error| format!("client certificate authentication failed: {e}");
