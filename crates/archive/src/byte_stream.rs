@@ -10,7 +10,7 @@ const BUFFER_BYTES: usize = 1 << 20;
 const GZIP: [u8; 2] = [0x1f, 0x8b];
 const TAR_BLOCK: usize = 512;
 const TAR_MAGIC: (usize, &[u8]) = (257, b"ustar");
-/// Where a tar header has the size of the file that follows: twelve octal digits.
+/// The bytes of a tar header that hold the file size: twelve octal digits.
 const TAR_SIZE: std::ops::Range<usize> = 124..136;
 
 /// The uncompressed bytes of a binlog file.

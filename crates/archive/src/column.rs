@@ -8,10 +8,10 @@ use jiff::tz::TimeZone;
 
 use crate::json;
 
-/// A column's definition, from its entry in a row.
+/// Builds a column's definition from its entry in a row.
 pub(crate) fn column(offset: usize, name: &str, type_byte: u8, mysql_type: &str) -> Column {
     let mut ty = ColumnType { tp: type_byte, flen: -1, decimal: -1, ..ColumnType::default() };
-    // Text and binary types have the same type number. Their type names differ.
+    // Text and binary types share a type number, so only the type name tells them apart.
     let text = ty.is_string() && !mysql_type.ends_with("blob") && !mysql_type.ends_with("binary");
     ty.charset = if text { "utf8mb4" } else { "binary" }.to_owned();
     Column {
@@ -26,12 +26,12 @@ pub(crate) fn column(offset: usize, name: &str, type_byte: u8, mysql_type: &str)
     }
 }
 
-/// In which form to return the values of a file.
+/// The form in which decoded values are returned.
 #[derive(Clone, Debug)]
 pub(crate) enum ValueFormat {
-    /// As the file has them. Most types are text.
+    /// As stored in the file, where most types are text.
     Text,
-    /// With the types that pumps send. TIMESTAMPs are converted to UTC from this time zone.
+    /// Typed like the values from pumps. TIMESTAMPs are converted from this time zone to UTC.
     Typed(TimeZone),
 }
 

@@ -14,7 +14,7 @@ use prost::Message as _;
 use crate::column::{ValueFormat, column};
 use crate::{Error, Name, RawRecord, Statement, StatementEffect, Subject};
 
-/// Converts records of binlog files to events, which contain less than the events from pumps:
+/// Converts records of binlog files to events. These events carry less information than events from pumps:
 ///
 /// - A table has no keys, and only the columns that are in the row. start_ts and schema version are 0.
 /// - A DDL has its text, which may start with `use …`, but no schema changes.
@@ -30,7 +30,7 @@ pub struct Decoder {
 const MAX_COLUMN_SETS: usize = 8;
 
 impl Decoder {
-    /// Makes a decoder that keeps values as the file has them, for output like that of the original reparo.
+    /// Creates a decoder that keeps values as stored, to match the output of the original reparo.
     pub fn as_written() -> Self {
         Self::new(ValueFormat::Text)
     }
@@ -45,7 +45,7 @@ impl Decoder {
         Decoder { format, tables: HashMap::new(), generated: HashMap::new() }
     }
 
-    /// Remembers the generated columns of a DDL. Rows have values for them, but no statement may write them.
+    /// Tracks which columns are generated. Rows contain values for these columns, but statements must not write them.
     fn track_generated_columns(&mut self, query: &str) {
         let statement = Statement::parse(query);
         let lower = |(schema, table): &Name| {
@@ -170,7 +170,7 @@ impl Decoder {
         Ok(RowChange { table, kind })
     }
 
-    /// Returns the table with these columns. Rows with the same columns share it.
+    /// Returns a table definition with these columns. Rows with the same columns share one cached definition.
     fn table(
         &mut self,
         schema: String,

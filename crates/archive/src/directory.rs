@@ -29,8 +29,8 @@ pub struct Archive {
 }
 
 impl Archive {
-    /// Lists a directory. Reads the first record of each file whose name does not have its commit_ts. Logs
-    /// and ignores files that are not binlog files.
+    /// Lists a directory. If a file's name contains no commit_ts, reads it from the file's first record. Logs and
+    /// ignores files that are not binlog files.
     ///
     /// # Errors
     /// When the directory has no binlog file, two files have the same number, or a file starts with a corrupt
@@ -84,8 +84,8 @@ impl Archive {
         self.files.iter().find_map(|f| f.first)
     }
 
-    /// The ranges in which files are missing, each with the numbers of these files. The first file has the
-    /// number 0, so files that the drainer deleted because of their age also count as missing.
+    /// The gaps caused by missing files. Each gap names the missing file numbers. Numbering starts at 0, so old files
+    /// that the drainer has purged also count as missing.
     pub fn gaps(&self) -> Vec<Gap> {
         let mut gaps = Vec::new();
         let mut next = 0;

@@ -1,4 +1,4 @@
-//! Finds out from a DDL's text how it changes tables and their rows.
+//! Infers from a DDL's text how it changes tables and their rows.
 
 use binlog_catalog::sql::{Token, TokenKind, tokens};
 
@@ -11,7 +11,7 @@ pub enum StatementEffect {
     CreateDatabase(String),
     /// A dropped database, with all its tables.
     DropDatabase(String),
-    /// A database that was restored with all its tables. The restored rows are in no binlog.
+    /// A database that was restored with all its tables. No binlog contains the restored rows.
     RecoverDatabase(String),
     /// A new table, which has no rows yet.
     CreateTable(Name),
@@ -28,13 +28,12 @@ pub enum StatementEffect {
         /// The new name.
         to: Name,
     },
-    /// A table that was restored, under its new name. The restored rows are in no binlog.
+    /// A restored table, under its new name. No binlog contains the restored rows.
     Recover(Name),
-    /// A table with partitions that were dropped, truncated or exchanged. The added or deleted rows are in no
-    /// binlog.
+    /// A table whose partitions were dropped, truncated or exchanged. No binlog contains the added or deleted rows.
     ChangePartitions(Name),
-    /// The old names of columns that were dropped, renamed or given another type. In these columns, rows
-    /// from before the statement do not match the table.
+    /// The old names of columns that were dropped, renamed or retyped. Rows written before the statement no longer
+    /// match the table in these columns.
     ChangeColumns(Name, Vec<String>),
     /// A primary key or unique index was added or dropped. Rows may now be identified by other columns.
     ChangeKeys {
@@ -104,7 +103,7 @@ impl Statement<'_> {
     }
 }
 
-/// The position in `words` of the bracket that closes an already opened one.
+/// The position of the first unmatched closing bracket in `words`, or `words.len()` if there is none.
 fn closing_bracket(words: &[Token<'_>]) -> usize {
     let mut depth = 1u32;
     let close = words.iter().position(|word| {
@@ -118,7 +117,7 @@ fn closing_bracket(words: &[Token<'_>]) -> usize {
     close.unwrap_or(words.len())
 }
 
-/// Splits `ADD COLUMN (a …, b …)` into the definitions of its columns. Returns any other part of a statement as it is.
+/// Splits `ADD COLUMN (a …, b …)` into its column definitions. Returns any other clause unchanged.
 fn split_added_columns<'a>(part: &'a [Token<'a>]) -> Vec<&'a [Token<'a>]> {
     let mut parser = Parser { words: part, at: 0 };
     let adds = parser.take_word("add");

@@ -79,7 +79,7 @@ pub enum CorruptRecord {
     /// The record is incomplete.
     #[error("the file ends after its first {have} bytes")]
     Torn {
-        /// Number of its bytes in the file.
+        /// How many bytes of the record the file contains.
         have: u64,
     },
     /// The record does not start with the magic number.

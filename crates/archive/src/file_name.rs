@@ -48,7 +48,7 @@ impl FileName {
         Ok(FileName { index, first, text: text.to_owned() })
     }
 
-    /// Whether the name is that of a file that the drainer keeps next to the binlog files.
+    /// Whether `text` names one of the drainer's auxiliary files, such as a lock file or a checkpoint.
     pub fn is_companion(text: &str) -> bool {
         [".lock", ".tmp", "checkpoint", "savepoint"].iter().any(|end| text.ends_with(end))
     }

@@ -2,7 +2,7 @@
 
 use serde_json::{Number, Value};
 
-/// Marks the text of a float while the rest is parsed. `serde_json` would round its last digit.
+/// Floats are passed through `serde_json` as strings with this prefix, because it would round their last digit.
 const FLOAT_PREFIX: &str = "\u{0}float ";
 
 /// Parses JSON. The error says why `text` is not JSON.

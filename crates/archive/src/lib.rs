@@ -13,7 +13,7 @@
 //! - [`Archive`] lists the files of a directory, [`FileName`] parses their names.
 //! - [`Records`] reads the records of a range in order, [`RecordReader`] those of a single file.
 //! - [`Decoder`] converts records to events.
-//! - [`Statement`] and [`StatementEffect`] tell what a DDL does, judged by its text.
+//! - [`Statement`] and [`StatementEffect`] infer from a DDL's text what it does.
 //! - [`rename_databases`] changes database names in a DDL.
 
 mod byte_stream;

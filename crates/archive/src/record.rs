@@ -28,7 +28,7 @@ pub struct RawRecord {
 /// Reads records in order. After a corrupt record, it can search for the next good one.
 pub struct RecordReader<R> {
     from: R,
-    /// Bytes of the file, from before the next record.
+    /// Buffered bytes of the file. The bytes before `at` are already consumed.
     buffer: Vec<u8>,
     /// Offset of the next record in `buffer`.
     at: usize,
@@ -123,7 +123,7 @@ impl<R: Read> RecordReader<R> {
                 continue;
             };
             self.skip(found);
-            // `read` keeps everything after the start of the buffer, so the record can be read again.
+            // Move the candidate to the start of the buffer. `read` then discards nothing, so we can rewind to 0.
             self.discard_read();
             let offset = self.offset;
             match self.read() {
@@ -153,8 +153,7 @@ impl<R: Read> RecordReader<R> {
         self.at = 0;
     }
 
-    /// Reads until `len` bytes from the position on are in the buffer, or the file ends. Returns how many of
-    /// them there are.
+    /// Buffers the next `len` bytes. Returns how many are available: fewer than `len` only at the end of the file.
     fn fill(&mut self, len: usize) -> Result<usize, ReadError> {
         if self.at > READ_BYTES || self.at == self.buffer.len() {
             self.discard_read();

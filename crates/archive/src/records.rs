@@ -32,8 +32,8 @@ pub struct EarlyEnd {
 /// A drainer that was killed leaves an incomplete record. After a restart, it repeats the records since its
 /// last saved position. These duplicates are skipped and counted.
 ///
-/// An incomplete record at the end of the last file is not an error, because the drainer may still be writing
-/// it. Elsewhere it is corrupt.
+/// An incomplete record at the end of the last file is not an error, because the drainer may still be writing it. In
+/// any other file, an incomplete record is reported as corrupt.
 pub struct Records {
     files: IntoIter<PathBuf>,
     current: Option<(PathBuf, RecordReader<ByteStream>)>,

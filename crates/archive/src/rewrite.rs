@@ -1,4 +1,4 @@
-//! Rewrites TiDB's statements for destinations that do not support their syntax.
+//! Rewrites TiDB-specific syntax for destinations that do not support it.
 
 use binlog_catalog::sql::{Token, TokenKind, tokens};
 
@@ -35,7 +35,7 @@ impl<'a> Statement<'a> {
         Some(Alter { table, words, first })
     }
 
-    /// Splits a DROP or TRUNCATE of partitions into one statement for each; empty for other statements.
+    /// Splits a DROP or TRUNCATE PARTITION into one statement per partition. Empty for other statements.
     pub fn partitions_one_by_one(&self) -> Vec<String> {
         let Some(Alter { words, first, .. }) = self.alter() else { return Vec::new() };
         let is = |at: usize, word: &str| words.get(at).is_some_and(|token| token.is_word(word));
@@ -84,8 +84,8 @@ impl<'a> Statement<'a> {
 
     /// Changes the collations in the definitions of databases, tables and columns, but not in expressions.
     ///
-    /// `collation` gets each character set, with the collation that the statement names for it, if any. It
-    /// returns the collation to write, or `None` to keep the text.
+    /// `collation` is called with each character set and its explicit collation, if any. It returns the collation to
+    /// write, or `None` to keep the text.
     pub fn with_collations(&self, collation: impl Fn(&str, Option<&str>) -> Option<String>) -> String {
         let words: Vec<Token<'_>> = tokens(self.text).collect();
         let (mut out, mut from, mut depth) = (String::with_capacity(self.text.len()), 0, 0u32);
@@ -121,7 +121,7 @@ impl<'a> Statement<'a> {
     }
 }
 
-/// Whether the definition around `words[at]` names a collation. It ends at a comma or a closing bracket.
+/// Whether the definition containing `words[at]` has a COLLATE. Commas and enclosing brackets delimit a definition.
 fn has_collation(words: &[Token<'_>], at: usize) -> bool {
     let names_one = |words: &mut dyn Iterator<Item = &Token<'_>>, open: char, close: char| {
         let mut depth = 0u32;

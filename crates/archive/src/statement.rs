@@ -34,7 +34,7 @@ pub struct Statement<'a> {
     pub subject: Subject,
 }
 
-/// How many tokens may follow CREATE before the kind of object: `OR REPLACE ALGORITHM = … DEFINER = … SQL
+/// The maximum number of tokens between CREATE and the object kind, such as `OR REPLACE ALGORITHM = … DEFINER = … SQL
 /// SECURITY …`.
 const MAX_PREFIX_TOKENS: usize = 40;
 
@@ -75,7 +75,7 @@ impl<'a> Statement<'a> {
             return None;
         }
         let (verb, body) = (end(0)?, end(2)?);
-        // Other servers ignore these words in a comment: `/*T! GLOBAL TEMPORARY */`.
+        // No rewrite is needed for `/*T! GLOBAL TEMPORARY */`, because other servers ignore the comment.
         if text(verb, body)?.contains("/*") {
             return None;
         }
@@ -87,10 +87,11 @@ impl<'a> Statement<'a> {
         Some([text(0, verb)?, text(body, options)?, text(rest, self.text.len())?].concat())
     }
 
-    /// If a RENAME moves a table from another database, but does not name that database: the old table name,
-    /// and the new name with its database.
+    /// Detects a RENAME that moves a table out of an unknown database. Returns the old table name, and the qualified
+    /// new name.
     ///
-    /// The session that ran it used the old database, but the drainer writes the new one after USE.
+    /// The unqualified old name was relative to the session's database. The drainer's USE names the new database
+    /// instead, so the old database is lost.
     pub fn moved_from_unnamed_database(&self) -> Option<(String, Name)> {
         let typed = Statement { database: None, ..self.clone() };
         match <[StatementEffect; 1]>::try_from(typed.effects()).ok()? {
