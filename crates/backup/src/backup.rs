@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use binlog_types::{ClusterId, CommitTs};
 
-/// The time of a TSO is between 2010 and 2100, in milliseconds since 1970. A position in a MySQL binlog is far lower.
+/// The physical times that a real TSO can have: the years 2010 to 2100, in milliseconds since 1970. A MySQL binlog
+/// offset, read as a TSO, falls far below this range.
 const PLAUSIBLE_MILLIS: std::ops::Range<u64> = 1_262_304_000_000..4_102_444_800_000;
 
 /// A database and a table.
@@ -15,7 +16,7 @@ pub type TableName = (String, String);
 pub struct Backup {
     /// The backup has every commit at or below this TSO.
     pub tso: CommitTs,
-    /// The cluster that the backup is of. None: the metadata does not name it.
+    /// The cluster that was backed up. None: the metadata does not name it.
     pub cluster: Option<ClusterId>,
     /// Describes the backup to the user.
     pub description: String,
@@ -28,7 +29,7 @@ pub struct Backup {
 pub enum BackupKind {
     /// A directory of Dumpling, mydumper or `reparo backup`. [`BackupFiles`](crate::BackupFiles) reads it.
     Directory(PathBuf),
-    /// A dump in one file. A client such as `mysql` loads it.
+    /// A single-file dump, which must be loaded with a client such as `mysql`.
     OneFile,
     /// A backup by BR. Only BR can restore it.
     Br {
@@ -39,7 +40,7 @@ pub enum BackupKind {
     },
 }
 
-/// Returns the position as a TSO, unless it is a position in a MySQL binlog.
+/// Converts `raw` to a TSO. Fails if the value is implausible, for example a MySQL binlog offset.
 pub(crate) fn checked_tso(raw: u64, name: &str) -> Result<CommitTs, String> {
     let tso = CommitTs::new(raw);
     if PLAUSIBLE_MILLIS.contains(&tso.ts().physical()) {

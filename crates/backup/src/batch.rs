@@ -10,7 +10,7 @@ use crate::error::Error;
 use crate::files::{BackupTable, DataFile};
 use crate::sql_rows::SqlRows;
 
-/// A batch ends when its rows have this many bytes. A load that resumes counts batches, so this value must stay the same.
+/// A batch ends when it reaches this size. Never change the value: an interrupted load resumes by batch number.
 const BATCH_BYTES: usize = 1 << 20;
 
 /// Some rows of a table, as SQL.
@@ -24,11 +24,12 @@ pub struct Batch {
     pub rows: u64,
 }
 
-/// Reads a file. The same file always gives the same batches.
+/// Splits a data file into batches. The same file always yields the same batches.
 pub struct BatchReader {
     path: PathBuf,
     rows: Rows,
-    /// The first row of the next batch, because its columns differ from those of the last one.
+    /// A row that was read ahead, and starts the next batch. This happens when the column list changes, and in
+    /// `time_zone`.
     next_row: Option<String>,
 }
 
@@ -38,11 +39,11 @@ enum Rows {
 }
 
 impl BatchReader {
-    /// Opens a file. `columns` are the names of the table's columns, which the first line of a CSV file may contain. Adds the bytes that are read
-    /// from the disk to `bytes_read`.
+    /// Opens a data file. `columns` holds the table's column names, which are used to detect a CSV header. The reader
+    /// adds the bytes that it reads from disk to `bytes_read`.
     ///
     /// # Errors
-    /// [`Error::Read`] if the file cannot be opened, and [`Error::Invalid`] if it has another SHA-256.
+    /// [`Error::Read`] if the file cannot be opened, and [`Error::Invalid`] if its SHA-256 does not match.
     pub fn open(
         table: &BackupTable,
         file: &DataFile,
@@ -60,7 +61,7 @@ impl BatchReader {
     /// Reads the next batch. None: the file has no more rows.
     ///
     /// # Errors
-    /// [`Error::Read`] if the file is damaged or has another form.
+    /// [`Error::Read`] if the file is corrupt or malformed.
     pub fn next_batch(&mut self) -> Result<Option<Batch>, Error> {
         let mut batch = Batch::default();
         while batch.values.len() < BATCH_BYTES {
@@ -85,7 +86,7 @@ impl BatchReader {
         Ok((batch.rows > 0).then_some(batch))
     }
 
-    /// Returns the time zone of TIMESTAMPs that the file names before its first row.
+    /// Returns the time zone that the file sets before its first row, if any.
     ///
     /// # Errors
     /// As [`BatchReader::next_batch`].

@@ -8,9 +8,9 @@ use prost::Message as _;
 
 use crate::backup::{Backup, BackupKind, TableName, checked_tso};
 
-/// Larger metadata is refused. Even that of millions of tables is smaller.
+/// The size limit for a metadata file. Even a backup with millions of tables stays below it.
 const MAX_META_BYTES: u64 = 2 << 30;
-/// The list of tables may be in at most this many files.
+/// The most metadata files that are read for the list of tables.
 const MAX_META_FILES: usize = 1000;
 
 /// The metadata of TiDB's backup tool BR: the fields of `backup.BackupMeta` that are needed.
@@ -28,14 +28,14 @@ struct BackupMeta {
     schemas: Vec<Schema>,
     #[prost(bool, tag = "8")]
     is_raw_kv: bool,
-    /// Names the files with the schemas, in the second version of BR's format.
+    /// The index of the files that hold the schemas. Only version 2 of BR's format has it.
     #[prost(message, optional, tag = "14")]
     schema_index: Option<MetaFile>,
     #[prost(bool, tag = "21")]
     is_txn_kv: bool,
 }
 
-/// `backup.MetaFile`: schemas, and files beside `backupmeta` with more of them.
+/// `backup.MetaFile`: holds schemas, and names further metadata files in the directory of `backupmeta`.
 #[derive(Clone, PartialEq, prost::Message)]
 struct MetaFile {
     #[prost(message, repeated, tag = "1")]
@@ -107,7 +107,8 @@ fn parse(bytes: &[u8], dir: &Path) -> Result<Backup, String> {
     Ok(Backup { tso, cluster, description, kind: BackupKind::Br { tables, is_incremental } })
 }
 
-/// Reads the schemas from the files that an index names. They are only for the description, so a restore works without them.
+/// Recursively collects the schemas from `index` and the files that it names. A failure is not fatal: a restore works
+/// without the list of tables.
 fn read_schemas(
     index: &MetaFile,
     dir: &Path,
@@ -120,7 +121,7 @@ fn read_schemas(
         if *files > MAX_META_FILES {
             return Err(format!("it has more than {MAX_META_FILES} files"));
         }
-        // The files are in the directory of `backupmeta`. The index may name another path.
+        // Ignore any directory in `name`: the files are next to `backupmeta`.
         let path = dir
             .join(Path::new(name).file_name().ok_or_else(|| format!("{name:?} is not the name of a file"))?);
         let with_path = |why: String| format!("{}: {why}", path.display());

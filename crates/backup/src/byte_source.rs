@@ -16,12 +16,13 @@ const BUFFER_BYTES: usize = 1 << 18;
 const GZIP: &[u8] = &[0x1f, 0x8b];
 const ZSTD: &[u8] = &[0x28, 0xb5, 0x2f, 0xfd];
 
-/// The plain bytes of a file.
+/// The decompressed content of a file.
 pub(crate) type PlainBytes = BufReader<Box<dyn Read + Send>>;
 
-/// Opens a file. Its first bytes show how it is compressed. Adds the bytes that are read from the disk to `bytes_read`.
+/// Opens a file, and detects its compression from the magic bytes. The reader adds the bytes that it reads from disk to
+/// `bytes_read`.
 ///
-/// If `sha256` is given, the whole file is compared with it first. Otherwise, rows of a damaged file could be loaded before anybody notices.
+/// If `sha256` is given, verifies the whole file first, so that no row of a corrupt file is loaded.
 pub(crate) fn open(
     path: &Path,
     sha256: Option<&str>,

@@ -1,12 +1,12 @@
-//! Reads the rows of CSV files as Dumpling writes them by default: separated by commas, texts in double quotes, backslashes before special
-//! characters, and NULL as `\N`.
+//! Reads CSV files in Dumpling's default format: comma-separated, with double-quoted strings, backslash escapes, and
+//! `\N` for NULL.
 
 use std::io::{self, BufRead as _};
 
 use crate::byte_source::PlainBytes;
 use crate::literal;
 
-/// A longer row is refused. No server accepts one.
+/// The size limit for a row. No server accepts a larger one.
 const MAX_ROW_BYTES: usize = 1 << 30;
 
 /// Reads the rows of a CSV file.

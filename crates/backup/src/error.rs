@@ -6,7 +6,7 @@ use std::path::PathBuf;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The backup lacks something, or one of its files has an unknown form.
+    /// The backup is incomplete, or one of its files is malformed.
     #[error("{path}: {why}")]
     Invalid {
         /// The file or directory.
@@ -19,7 +19,7 @@ pub enum Error {
     Read {
         /// The file or directory.
         path: PathBuf,
-        /// The error of the operating system, or what is wrong with the compressed bytes.
+        /// The I/O, decompression or parse error.
         #[source]
         source: std::io::Error,
     },

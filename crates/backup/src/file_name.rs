@@ -5,7 +5,7 @@
 pub(crate) enum Content {
     /// The CREATE DATABASE.
     Database,
-    /// The CREATE TABLE. For a view, a table that stands for it until the view is created.
+    /// The CREATE TABLE. For a view, this is a placeholder table.
     Table,
     /// The CREATE VIEW.
     View,
@@ -19,7 +19,7 @@ pub(crate) enum Content {
     Unsupported,
 }
 
-/// The endings of the names, without `.sql`.
+/// The file name suffixes that precede `.sql`.
 const ENDINGS: [(&str, Content); 8] = [
     ("-placement-policy-create", Content::Unsupported),
     ("-schema-create", Content::Database),
@@ -31,10 +31,11 @@ const ENDINGS: [(&str, Content); 8] = [
     ("-schema", Content::Table),
 ];
 
-/// Splits the name of a file into the name of its database or table, and its content. None: it contains neither rows nor definitions.
+/// Splits a file name into its stem, which names the database or table, and the kind of content. None: the file
+/// contains neither rows nor definitions.
 ///
 /// # Errors
-/// If the file is compressed in a way that reparo does not know.
+/// If the file uses an unsupported compression format.
 pub(crate) fn parse(name: &str) -> Result<Option<(&str, Content)>, &'static str> {
     for ending in [".snappy", ".lz4", ".xz", ".bz2"] {
         if name.ends_with(ending) {
@@ -52,13 +53,13 @@ pub(crate) fn parse(name: &str) -> Result<Option<(&str, Content)>, &'static str>
     Ok(Some(known.unwrap_or((stem, Content::SqlRows))))
 }
 
-/// Returns the name without the number of a part: `shop.orders` for `shop.orders.000000001`.
+/// Strips a trailing part number: `shop.orders.000000001` becomes `shop.orders`.
 pub(crate) fn without_number(stem: &str) -> Option<&str> {
     let (name, number) = stem.rsplit_once('.')?;
     (!number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit())).then_some(name)
 }
 
-/// Decodes a name. Dumpling writes special characters as `%2E`.
+/// Decodes Dumpling's percent-encoding, such as `%2E` for a dot.
 pub(crate) fn decode(name: &str) -> String {
     let mut bytes = Vec::with_capacity(name.len());
     let mut rest = name.as_bytes();

@@ -23,7 +23,7 @@ pub struct BackupFiles {
     pub other_objects: Vec<OtherObject>,
     /// Files with triggers, functions and other objects that TiDB does not have.
     pub unsupported_files: Vec<String>,
-    /// Whether `reparo backup` has written it. Its TIMESTAMPs are in UTC.
+    /// Whether the backup has `checksums.json`. If so, `reparo backup` wrote it, and its TIMESTAMPs are in UTC.
     pub has_checksums: bool,
 }
 
@@ -43,7 +43,7 @@ pub struct BackupTable {
     pub database: String,
     /// Its name.
     pub name: String,
-    /// The CREATE TABLE. It may name no database.
+    /// The CREATE TABLE statement. The table name may be unqualified.
     pub statement: String,
     /// The files with its rows. Empty: the table had no rows.
     pub files: Vec<DataFile>,
@@ -86,18 +86,19 @@ impl BackupFiles {
     /// Reads the names of all files, and all definitions. Reads no rows.
     ///
     /// # Errors
-    /// If a file has rows of an unknown table, a file is missing or changed according to `checksums.json`, or a file cannot be read.
+    /// If a data file belongs to an unknown table, if the files do not match `checksums.json`, or if a file cannot be
+    /// read.
     pub fn read(dir: &Path) -> Result<Self, Error> {
         let mut backup = BackupFiles::default();
         let checksums = Checksums::read(dir)?;
         for definition in checksums.iter().flat_map(|checksums| &checksums.definitions) {
             check_sha256(&dir.join(&definition.name), &definition.sha256)?;
         }
-        // By the name in the file names, because several tools encode names in different ways.
+        // Keyed by file name stem, not by table name, because tools encode names differently.
         let mut tables: BTreeMap<String, BackupTable> = BTreeMap::new();
         let mut data_files = Vec::new();
         let mut database_stems: Vec<(String, String)> = Vec::new();
-        // In this order, the file of a database comes before those of its tables.
+        // Sorting puts a database's file before the files of its tables.
         let mut names = file_names(dir)?;
         names.sort();
         for name in names {
@@ -142,7 +143,7 @@ impl BackupFiles {
             table.files.push(DataFile { path, bytes, is_csv, sha256: None });
         }
         backup.tables = tables.into_values().collect();
-        // A view also has a CREATE TABLE, which stands for it until the view is created.
+        // Remove the placeholder tables that dumps contain for views.
         let others = &backup.other_objects;
         backup.tables.retain(|table| {
             !others.iter().any(|other| other.database == table.database && other.name == table.name)
@@ -165,7 +166,8 @@ impl BackupFiles {
         self.tables.sort_by(|a, b| (&a.database, &a.name).cmp(&(&b.database, &b.name)));
     }
 
-    /// Compares the files with `checksums.json`. The content of those with rows is compared when they are read.
+    /// Checks the names and sizes of the data files against `checksums.json`. Their SHA-256 is verified later, when
+    /// they are opened.
     fn check(&mut self, dir: &Path, checksums: Checksums) -> Result<(), Error> {
         self.has_checksums = true;
         let invalid = |path: PathBuf, why: String| Err(Error::Invalid { path, why });
@@ -214,15 +216,15 @@ fn file_names(dir: &Path) -> Result<Vec<String>, Error> {
     Ok(names)
 }
 
-/// Reads a CREATE TABLE, VIEW or SEQUENCE. Returns the database, the name and the statement. `database_stems` are the known databases, with their
-/// names in file names.
+/// Reads a CREATE TABLE, VIEW or SEQUENCE. Returns the database, the name and the statement. `database_stems` pairs
+/// each known database's file name stem with its name.
 fn read_object(
     path: &Path,
     stem: &str,
     database_stems: &[(String, String)],
 ) -> Result<(String, String, String), Error> {
     let statement = read_create(path)?;
-    // Old versions of mydumper do not encode dots in names. So the longest database counts.
+    // Old versions of mydumper do not escape dots in names, so pick the longest database stem that matches.
     let known = database_stems
         .iter()
         .filter(|(database, _)| {
@@ -248,7 +250,7 @@ fn read_object(
     }
 }
 
-/// Finds the table of a file with rows. The name may end with up to two numbers, of a part of the table and of a part of that.
+/// Finds the table that a data file belongs to. `stem` may end with up to two numbers: a part and a sub-part.
 fn table_of<'a>(tables: &'a mut BTreeMap<String, BackupTable>, stem: &str) -> Option<&'a mut BackupTable> {
     let once = file_name::without_number(stem);
     let twice = once.and_then(file_name::without_number);

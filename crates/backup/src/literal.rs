@@ -1,8 +1,9 @@
 //! Writes values as SQL literals that are valid UTF-8.
 //!
-//! The servers read them with `SET NAMES utf8mb4`. Texts that are not UTF-8, and raw bytes, become hexadecimal literals.
+//! The server reads the literals under `SET NAMES utf8mb4`, so any value that is not valid UTF-8 becomes a hexadecimal
+//! literal.
 
-/// Appends a value as a text, or as a hexadecimal literal if it is not UTF-8.
+/// Appends `value` as a string literal, or as a hexadecimal literal if it is not valid UTF-8.
 pub(crate) fn push_value(out: &mut String, value: &[u8]) {
     match std::str::from_utf8(value) {
         Ok(text) => {
@@ -32,7 +33,8 @@ fn push_hex(out: &mut String, value: &[u8]) {
     out.push('\'');
 }
 
-/// Returns SQL as a text. Literals that are not UTF-8 become hexadecimal ones. None: there are such bytes outside of literals.
+/// Converts `sql` to a `String`, rewriting non-UTF-8 string literals as hexadecimal literals. Returns `None` if invalid
+/// UTF-8 occurs outside a literal.
 pub(crate) fn to_text(sql: Vec<u8>) -> Option<String> {
     let sql = match String::from_utf8(sql) {
         Ok(text) => return Some(text),
@@ -55,7 +57,7 @@ pub(crate) fn to_text(sql: Vec<u8>) -> Option<String> {
     Some(out)
 }
 
-/// Returns the value of the literal at the start of `sql`, and the length of the literal. None: it has no end.
+/// Returns the value and the length of the literal at the start of `sql`. None: the literal is unterminated.
 fn unquote(sql: &[u8]) -> Option<(Vec<u8>, usize)> {
     let quote = *sql.first()?;
     let (mut value, mut at) = (Vec::new(), 1);
@@ -72,7 +74,7 @@ fn unquote(sql: &[u8]) -> Option<(Vec<u8>, usize)> {
             let escaped = *sql.get(at)?;
             at += 1;
             match escaped {
-                // These keep their backslash, because it only has a meaning for LIKE.
+                // As in MySQL, `\%` and `\_` keep their backslash. They are escapes only in LIKE patterns.
                 b'%' | b'_' => value.extend([b'\\', escaped]),
                 escaped => value.push(unescape(escaped)),
             }
@@ -82,7 +84,7 @@ fn unquote(sql: &[u8]) -> Option<(Vec<u8>, usize)> {
     }
 }
 
-/// Returns the character that a backslash and this character stand for.
+/// Returns the byte that the escape sequence `\` + `escaped` represents.
 pub(crate) fn unescape(escaped: u8) -> u8 {
     match escaped {
         b'0' => 0,

@@ -1,6 +1,6 @@
 //! Reads the TSO of a full backup from its metadata.
 //!
-//! A backup has every commit at or below its TSO. So a range that continues the backup starts after this TSO.
+//! A backup contains every commit at or below its TSO, so the binlogs to apply start after that TSO.
 
 use std::fs::{self, File};
 use std::io::Read as _;
@@ -38,7 +38,7 @@ impl Backup {
     }
 }
 
-/// Returns the backups at a path: the path itself, or the backups in this directory.
+/// Returns `path` if it is a backup. Otherwise, returns the backups in its immediate subdirectories.
 ///
 /// # Errors
 /// [`Error::Invalid`] if there is none.

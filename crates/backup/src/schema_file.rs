@@ -9,10 +9,10 @@ use binlog_catalog::sql::tokens;
 use crate::byte_source;
 use crate::error::Error;
 
-/// A longer file is refused. Even a table with thousands of columns and partitions is shorter.
+/// The size limit for a schema file. Even a table with thousands of columns and partitions stays below it.
 const MAX_BYTES: u64 = 64 << 20;
 
-/// Returns the first CREATE statement of a schema file. The others only set the session up.
+/// Returns the first CREATE statement of a schema file. The other statements only set up the session.
 pub(crate) fn read_create(path: &Path) -> Result<String, Error> {
     let mut text = Vec::new();
     let file = byte_source::open(path, None, Arc::default())?;

@@ -7,17 +7,17 @@ use binlog_catalog::sql::{Token, tokens};
 use crate::byte_source::PlainBytes;
 use crate::literal;
 
-/// A longer row is refused. No server accepts one.
+/// The size limit for a row. No server accepts a larger one.
 const MAX_ROW_BYTES: usize = 1 << 30;
-/// A longer text between rows is refused. It consists of the table's name and the names of the columns.
+/// The size limit for the text outside of rows, such as an INSERT's table name and column list.
 const MAX_HEAD_BYTES: usize = 1 << 20;
 
 /// Reads the rows of a file with INSERT statements.
 pub(crate) struct SqlRows {
     bytes: PlainBytes,
-    /// The table must have this name.
+    /// The table name that every INSERT must use.
     table: String,
-    /// The columns of the present statement, as `(a, b)`. Empty: all columns.
+    /// The column list of the current statement, as `(a, b)`. Empty: all columns.
     pub(crate) columns: String,
     /// The zone of TIMESTAMPs, if a SET statement has named one.
     pub(crate) time_zone: Option<String>,
@@ -58,7 +58,8 @@ impl SqlRows {
         literal::to_text(row).map(Some).ok_or_else(|| invalid("a row is not valid SQL"))
     }
 
-    /// Reads up to the first row of the next INSERT, or to the end of a statement without rows. Returns false at the end of the file.
+    /// Advances to the first row of the next INSERT, or past the next statement if that is not an INSERT. Returns false
+    /// at the end of the file.
     fn find_values(&mut self) -> io::Result<bool> {
         let mut head = Vec::new();
         loop {
@@ -132,7 +133,8 @@ impl SqlRows {
         Ok(())
     }
 
-    /// Reads a statement between INSERTs. It must not change any rows, because reparo does not run it.
+    /// Handles a statement other than INSERT, and records any time zone that it sets. Rejects statements that could
+    /// change rows, because reparo does not run them.
     fn read_setting(&mut self, statement: &str) -> io::Result<()> {
         let words: Vec<Token<'_>> = tokens(statement).collect();
         let Some(first) = words.first() else { return Ok(()) };
@@ -149,7 +151,7 @@ impl SqlRows {
         Ok(())
     }
 
-    /// Copies everything from `(` to the bracket that closes it.
+    /// Copies everything from `(` through the matching `)`.
     fn copy_brackets(&mut self, out: &mut Vec<u8>, limit: usize) -> io::Result<()> {
         if self.peek()? != Some(b'(') {
             return Err(invalid("expected a row in brackets"));
@@ -213,7 +215,8 @@ impl SqlRows {
         Ok(byte)
     }
 
-    /// Copies the bytes before the first one for which `is_stop` is true. Returns that one, or None at the end of the file.
+    /// Copies bytes to `out` until `is_stop` matches. Returns the matching byte without consuming it, or `None` at the
+    /// end of the file.
     fn copy_until(
         &mut self,
         out: &mut Vec<u8>,

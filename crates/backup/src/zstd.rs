@@ -4,16 +4,16 @@ use std::io::{self, Read};
 
 use zstd_safe::{DCtx, InBuffer, OutBuffer};
 
-/// Reads the plain bytes of one or more Zstandard frames.
+/// Decompresses a stream of one or more Zstandard frames.
 pub(crate) struct ZstdReader<R> {
     source: R,
     context: DCtx<'static>,
     buffer: Vec<u8>,
     /// The part of `buffer` that is not decompressed yet.
     unread: std::ops::Range<usize>,
-    /// The last frame is incomplete.
+    /// Whether the decoder is in the middle of a frame.
     is_in_frame: bool,
-    /// The decompressor may have more plain bytes without new input.
+    /// Whether the decoder may have more output without further input.
     has_more: bool,
 }
 
