@@ -1,4 +1,5 @@
-//! The action log of a database: who ran which undo, restore or drill there, and how it ended. It is the table `tidb_binlog_reparo.actions`.
+//! A database's action log records who ran which undo, restore or drill, and the outcome. The log is the table
+//! `tidb_binlog_reparo.actions`.
 
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use crate::error::Error;
 use crate::restore::table::{ACTIONS_TABLE, SCHEMA};
 use crate::undo::UndoError;
 
-/// A command never waits longer than this for the log.
+/// The timeout for writing one entry.
 const LOG_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Logs the command that this process runs. A command that is refused before it changes anything leaves no entry.
@@ -23,7 +24,7 @@ pub(crate) struct ActionLog {
 }
 
 impl ActionLog {
-    /// Prepares the log of a command. `database` is the one that it changes. None: it writes text, and nothing is logged.
+    /// Prepares the log for a command that changes `database`. If `database` is `None`, nothing is logged.
     pub(crate) fn new(database: Option<&Destination>) -> Self {
         ActionLog { database: database.cloned(), clock: SystemClock::handle(), action: None }
     }
@@ -32,7 +33,7 @@ impl ActionLog {
         Ts::compose(self.clock.unix_millis(), 0)
     }
 
-    /// Notes that the command begins to change the database. If the log cannot be written, the command runs all the same.
+    /// Logs that the command starts changing the database. A failed write is only a warning.
     pub(crate) async fn begin(&mut self, range: Range) {
         let Some(database) = self.database.as_ref().filter(|_| self.action.is_none()) else { return };
         let mut action = new_action_entry(self.now());
@@ -43,10 +44,11 @@ impl ActionLog {
         self.action = Some(action);
     }
 
-    /// Notes how the command ended. `changes` are the range that it restored or undid, the number of rows, and what else is worth knowing.
+    /// Logs the command's outcome. On success, `changes` holds the restored or undone range, the row count, and a
+    /// remark.
     ///
     /// # Errors
-    /// Why the log cannot be written. This does not change the result of the command.
+    /// The reason why the write failed. The command's own result is not affected.
     pub(crate) async fn end(
         mut self,
         changes: Result<(Range, u64, &str), &anyhow::Error>,
@@ -80,7 +82,7 @@ fn is_interruption(error: &Error) -> bool {
     )
 }
 
-/// Writes an entry, or replaces it.
+/// Inserts or replaces an entry.
 async fn write(database: &Destination, action: &ActionEntry) -> Result<(), String> {
     let write = async {
         let mut session = Session::open(database).await?;
@@ -112,7 +114,7 @@ pub struct ActionsSettings {
     pub database: Destination,
 }
 
-/// Reads the action log of a database, the newest action last. Leaves out entries that this version cannot read.
+/// Reads the action log of a database, oldest entry first. Skips entries that this version cannot parse.
 ///
 /// # Errors
 /// If the database cannot be read.

@@ -1,5 +1,5 @@
-//! `reparo activity`: counts the changed rows by table and time, and lists DROP and TRUNCATE statements and the largest and the longest
-//! transactions. With it, users find the moment of a mistake.
+//! `reparo activity`: helps users find out when a mistake happened. Counts changed rows by table and time. Also lists
+//! DROP and TRUNCATE statements, and the largest and longest transactions.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -25,11 +25,12 @@ use crate::summary::Summary;
 use crate::{advice, chart};
 
 const MAX_BAR_CHARS: u64 = 40;
-/// Show at most this many intervals of a table, and list at most this many DROP and TRUNCATE statements. The CSV contains all intervals.
+/// The most intervals shown per table, and the most DROP and TRUNCATE statements listed. The CSV file contains all
+/// intervals.
 const MAX_LINES: usize = 200;
 const MAX_STATEMENT_CHARS: usize = 160;
 
-/// A transaction in one of the lists.
+/// Describes one of the largest or longest transactions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TransactionSummary {
     /// When it committed.
@@ -64,11 +65,11 @@ pub struct Activity {
     pub destructive_ddls: Vec<DestructiveDdl>,
     /// The transaction that deleted the most rows. Its `rows` counts only the deleted ones.
     pub largest_delete: Option<TransactionSummary>,
-    /// The largest transactions, the one with the most rows first.
+    /// The largest transactions, in descending order of row count.
     pub largest_transactions: Vec<TransactionSummary>,
-    /// The transactions that took longest from start to commit, the longest first.
+    /// The longest transactions, in descending order of time from start to commit.
     pub longest_transactions: Vec<TransactionSummary>,
-    /// How much the pumps have read for this.
+    /// How many bytes the pumps read and skipped for this report.
     pub bytes: ReadBytes,
     /// How many tables and transactions are shown.
     top: usize,
@@ -78,7 +79,7 @@ pub struct Activity {
     source_flags: SourceFlags,
 }
 
-/// A large transaction of which more chunks may follow.
+/// A large transaction whose last chunk has not arrived yet.
 #[derive(Clone, Debug)]
 struct UnfinishedTransaction {
     summary: TransactionSummary,
@@ -118,7 +119,7 @@ pub async fn activity(
     };
     if !range.range.is_empty() {
         let interval_millis = counted_interval(settings.interval).as_millis() as u64;
-        // The pumps know only the original names.
+        // Pumps can count for us only without `-rename`, because they know only the original database names.
         let counting = Some(Counting { interval_millis, top: settings.top, ..Counting::default() });
         let counting = counting.filter(|_| settings.range.renames.is_empty());
         let mut reader = range.open_selective_reader(range.range, Vec::new(), counting).await?;
@@ -172,7 +173,7 @@ impl Activity {
             Event::Ddl(ddl) => {
                 if self.destructive_ddls.len() < MAX_LINES && deletes_rows(ddl) {
                     let statement = ddl.query.split_whitespace().collect::<Vec<_>>().join(" ");
-                    // The drainer adds one more to the files.
+                    // The original drainer appends an extra semicolon to DDL in binlog files.
                     let statement = statement.trim_end_matches(';').to_owned();
                     self.destructive_ddls.push(DestructiveDdl { commit_ts: ddl.commit_ts, statement });
                 }
@@ -206,7 +207,7 @@ impl Activity {
         }
     }
 
-    /// Adds a transaction, or a chunk of a large one, to the lists.
+    /// Accumulates a transaction, or one chunk of it. Ranks the transaction after its last chunk.
     fn add_transaction(&mut self, txn: &Transaction, tables: Vec<String>) {
         let rows = txn.changes.len() as u64;
         let deletes = txn.changes.iter().filter(|change| matches!(change.kind, ChangeKind::Delete(_)));
@@ -235,14 +236,14 @@ impl Activity {
         }
     }
 
-    /// Adds the unfinished transaction to the lists, after its last chunk.
+    /// Ranks the accumulated transaction among the largest and longest ones.
     fn finish_transaction(&mut self) {
         let Some(UnfinishedTransaction { summary, deleted_rows }) = self.unfinished.take() else { return };
         if deleted_rows > self.largest_delete.as_ref().map_or(0, |largest| largest.rows) {
             self.largest_delete = Some(TransactionSummary { rows: deleted_rows, ..summary.clone() });
         }
         insert_sorted(&mut self.largest_transactions, self.top, &summary, |transaction| transaction.rows);
-        // Binlog files do not tell when a transaction started.
+        // Binlog files contain no start_ts.
         if summary.start_ts.raw() > 0 {
             insert_sorted(&mut self.longest_transactions, self.top, &summary, TransactionSummary::millis);
         }
@@ -288,7 +289,7 @@ impl Activity {
         })
     }
 
-    /// Returns the tables with their intervals, the one with the most changed rows first.
+    /// Returns the tables with their intervals, in descending order of changed rows.
     fn busiest_tables(&self) -> Vec<(&String, &BTreeMap<u64, RowCounts>)> {
         let mut tables: Vec<_> = self.tables.iter().collect();
         tables.sort_by_key(|(name, intervals)| (std::cmp::Reverse(Self::sum_rows(intervals).total()), *name));
@@ -340,8 +341,7 @@ fn deletes_rows(ddl: &Ddl) -> bool {
     })
 }
 
-/// Inserts a transaction into a list that is sorted by `measure`, the greatest first. The list keeps at most
-/// `top` transactions.
+/// Inserts `transaction` into `list`, which is sorted by `measure` in descending order. Keeps the first `top` entries.
 fn insert_sorted(
     list: &mut Vec<TransactionSummary>,
     top: usize,
@@ -407,7 +407,7 @@ impl fmt::Display for Activity {
             let (time, tables) = (local_time(commit_ts.ts()), tables.join(", "));
             writeln!(f, "  {rows:>8} rows  {time}  commit_ts {commit_ts}  start_ts {start_ts}  {tables}")?;
         }
-        // Binlog files do not tell how long a transaction took.
+        // The list is empty for binlog files, which contain no start_ts.
         if !self.longest_transactions.is_empty() {
             writeln!(f, "longest transactions:")?;
         }

@@ -1,4 +1,4 @@
-//! Writes the commands that reports suggest. Users can paste them into a shell.
+//! Builds the shell commands that reports suggest to the user.
 
 use std::fmt;
 use std::path::Path;
@@ -64,7 +64,7 @@ impl SourceFlags {
 
 /// Returns the command that restores the state before `moment` into a new file. `more_flags` begins with a space, or is empty.
 pub(crate) fn restore(source: &SourceFlags, moment: CommitTs, more_flags: &str) -> String {
-    // The DDL of binlog files is MySQL's text, which SQLite does not understand.
+    // Binlog files contain DDL in MySQL syntax, which SQLite cannot run.
     let destination = if source.is_files {
         format!("-format sql -out before-{moment}.sql")
     } else {
@@ -73,12 +73,14 @@ pub(crate) fn restore(source: &SourceFlags, moment: CommitTs, more_flags: &str) 
     format!("reparo restore {source} -before {moment}{more_flags} {destination}")
 }
 
-/// Returns the command that undoes the transaction with this commit_ts. None: the source is binlog files, which do not contain the keys that undo needs.
+/// Returns the command that undoes the transaction at `commit_ts`. Returns `None` for binlog files, because they lack
+/// the key definitions that undo needs.
 pub(crate) fn undo(source: &SourceFlags, commit_ts: impl fmt::Display) -> Option<String> {
     (!source.is_files).then(|| format!("reparo undo {source} -txn {commit_ts} > undo-{commit_ts}.sql"))
 }
 
-/// Returns the command that takes back the undo with this id, which began after `start`. `server` is the address of its database, with the user.
+/// Returns the command that reverts the undo `undo_id`, which began after `start`. `server` is the undo's database, as
+/// `USER@HOST:PORT`.
 pub(crate) fn take_undo_back(
     source: &SourceFlags,
     start: CommitTs,

@@ -14,12 +14,13 @@ pub(crate) struct ChangeFilter {
     transaction: Option<u64>,
     condition: Option<Condition>,
     versions: TableVersions,
-    /// The condition, bound to the versions of the tables so far.
+    /// The condition, bound to each table version seen so far.
     bound_conditions: HashMap<VersionId, BoundCondition>,
 }
 
 impl ChangeFilter {
-    /// Selects changes for which the condition is true. `transaction` is the start_ts or commit_ts of the only transaction to select.
+    /// Selects the changes that match `condition`. If `transaction` is set, selects only from the transaction with that
+    /// start_ts or commit_ts.
     pub(crate) fn new(transaction: Option<u64>, condition: Option<Condition>) -> Self {
         ChangeFilter { transaction, condition, ..ChangeFilter::default() }
     }
@@ -28,12 +29,12 @@ impl ChangeFilter {
         self.transaction.is_none() && self.condition.is_none()
     }
 
-    /// Whether it can select changes of the transaction with these timestamps.
+    /// Whether the transaction with these timestamps passes the `-txn` filter.
     pub(crate) fn selects_transaction(&self, start_ts: StartTs, commit_ts: CommitTs) -> bool {
         self.transaction.is_none_or(|ts| ts == start_ts.raw() || ts == commit_ts.raw())
     }
 
-    /// Whether it selects this change.
+    /// Whether `change` passes both filters.
     ///
     /// # Errors
     /// [`Error::Condition`] if the condition names a column that the table does not have.

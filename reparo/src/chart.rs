@@ -36,7 +36,7 @@ const COLOURS: [RGBColor; MAX_TABLES] = [
 type Table<'a> = (&'a String, &'a BTreeMap<u64, RowCounts>);
 type DrawResult = Result<(), Box<dyn std::error::Error>>;
 
-/// Writes the start of an interval, in milliseconds since 1970, as a time for people.
+/// Formats the start of an interval (milliseconds since 1970) as a local time.
 pub(crate) fn interval_time(millis: u64) -> String {
     local_time(Ts::compose(millis, 0))
 }
@@ -85,7 +85,7 @@ fn draw_plot(
     let mut chart = ChartBuilder::on(area)
         .caption(caption, FONT)
         .margin(10)
-        // Half of the last time label is right of the axis.
+        // The last time label is centred on the end of the axis, so leave room for its right half.
         .margin_right(80)
         .x_label_area_size(30)
         .y_label_area_size(80)

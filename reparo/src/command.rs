@@ -6,12 +6,12 @@ use binlog_cli::{EarlyExit, Program};
 
 use crate::programs;
 
-/// A command. Without one, reparo restores, as the original does.
+/// A subcommand. If none is given, reparo restores, as the original does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Command {
-    /// `reparo -flags`: restore. `-full-backup` only says where the range starts, as in earlier versions.
+    /// `reparo -flags`: restore. As in earlier versions, `-full-backup` only sets the start of the range.
     Restore,
-    /// `reparo restore -flags`: restore, and load the backup of `-full-backup` before.
+    /// `reparo restore -flags`: load the backup named by `-full-backup`, then restore.
     RestoreWithBackup,
     /// `reparo undo -flags`: undo changes of a range.
     Undo,
@@ -56,8 +56,8 @@ impl Command {
         COMMAND_NAMES.iter().find(|(known_name, _)| *known_name == name).map(|(_, command)| *command)
     }
 
-    /// Checks whether the arguments ask for help: `reparo help`, `reparo help COMMAND`, `reparo -help`, or no arguments and no settings in the
-    /// environment. Also finds a mistyped command.
+    /// Detects a request for help or a mistyped command. Help is shown for `reparo help`, `reparo help COMMAND` and
+    /// `reparo -help`. It is also shown if there are no arguments and no settings in the environment.
     ///
     /// # Errors
     /// The text to show, if the arguments ask for help or name no command.
@@ -80,8 +80,8 @@ impl Command {
         }
     }
 
-    /// Splits the arguments into the command and its flags. If the first word is not a command, it stays with the flags, which then report it as an
-    /// error. `-rollback` means `undo`.
+    /// Splits the arguments into the command and its flags. A first word that is not a command is left for the flag
+    /// parser to handle. Without a command, `-rollback` selects `undo`.
     pub fn split(args: impl IntoIterator<Item = OsString>) -> (Self, Vec<OsString>) {
         let mut args: Vec<OsString> = args.into_iter().collect();
         let command = match args.first().and_then(|word| word.to_str()).and_then(Command::from_name) {
@@ -119,7 +119,7 @@ fn unknown_command(name: &str) -> EarlyExit {
     EarlyExit::Usage(format!("reparo: there is no command {name}. `reparo help` lists all"))
 }
 
-/// The names of the commands that the help shows. It does not show older names.
+/// Returns the commands that the help lists. Omits the older aliases.
 pub fn shown_commands() -> Vec<(&'static str, Command)> {
     let is_older = |name: &str| matches!(name, "prove" | "plan");
     COMMAND_NAMES.into_iter().filter(|(name, _)| !is_older(name)).collect()

@@ -1,5 +1,5 @@
-//! Translates the common flags (`-from`, `-start`, `-stop`, `-into`, `-format`, `-out`) into the older settings of the same meaning, so that the rest of
-//! reparo knows only one form.
+//! Translates the common flags (`-from`, `-start`, `-stop`, `-into`, `-format`, `-out`) into their older equivalents.
+//! The rest of reparo handles only the older form.
 
 use std::path::PathBuf;
 
@@ -11,7 +11,7 @@ use crate::error::Error;
 use crate::flag_values::{MYSQL_PORT, invalid, time_zone};
 use crate::flags::REGISTRY;
 
-/// Common flags, each with the keys of the settings that say the same.
+/// Each common flag, with the older keys that it replaces.
 const REPLACED_SETTINGS: [(&str, &[&str]); 6] = [
     ("from", &["from-pump", "pd-urls", "cluster-dir", "from-store", "data-dir"]),
     ("start", &["start-datetime", "start-tso"]),
@@ -21,10 +21,10 @@ const REPLACED_SETTINGS: [(&str, &[&str]); 6] = [
     ("out", &["dest-path"]),
 ];
 
-/// Returns the settings with the older keys only. `now` is the present time, for times without a date.
+/// Rewrites `settings` to use only the older keys. `now` supplies the date for times given without one.
 ///
 /// # Errors
-/// [`Error::Config`] if a common flag and an older one say the same, or if a value cannot be read.
+/// [`Error::Config`] if a common flag and its older equivalent are both set, or if a value is invalid.
 pub(crate) fn translate(settings: &Value, now: Ts) -> Result<Value, Error> {
     let mut settings = settings.as_table().cloned().unwrap_or_default();
     for (flag, replaced) in REPLACED_SETTINGS {
@@ -118,7 +118,8 @@ fn translate_sources(settings: &mut Table) -> Result<(), Error> {
     Ok(())
 }
 
-/// Translates `-into`. `mysql://USER@HOST:PORT` replaces the user, the host and the port of `[dest-db]`, and keeps its password and certificates.
+/// Translates `-into`. `mysql://USER@HOST:PORT` overrides the user, host and port in `[dest-db]`. The password and
+/// certificates in `[dest-db]` still apply.
 fn translate_database(settings: &mut Table, database: &str) -> Result<(), Error> {
     if let Some(file) = database.strip_prefix("sqlite:").filter(|file| !file.is_empty()) {
         settings.insert("dest-type".to_owned(), "sqlite".into());
@@ -140,7 +141,8 @@ fn translate_database(settings: &mut Table, database: &str) -> Result<(), Error>
     Ok(())
 }
 
-/// Reads the user and the address in the value `url` of a flag. `server` is the part of it after `mysql://`.
+/// Parses the user and the address from `server`, the part of `url` after `mysql://`. `flag` and `url` are only used in
+/// error messages.
 pub(crate) fn server_of_url<'a>(
     flag: &str,
     url: &str,

@@ -48,7 +48,7 @@ pub struct Counts {
     pub rows: RowCounts,
     /// Records that the filter skipped or that change nothing.
     pub skipped: u64,
-    /// The last counted transaction. A large one arrives in several chunks, and counts once.
+    /// The last transaction counted. Ensures that a transaction with several chunks is counted only once.
     last_transaction: Option<RecordId>,
 }
 

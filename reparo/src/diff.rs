@@ -1,4 +1,4 @@
-//! `reparo diff`: shows how rows differ between the start and the end of a range, whatever happened to them in between.
+//! `reparo diff`: shows how rows differ between the start and the end of a range. Intermediate states are ignored.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -23,7 +23,7 @@ use crate::undo::{FollowedTables, Loss, UndoReport, changes_unique_key};
 pub struct DiffSettings {
     /// The range, and its tables.
     pub range: RangeSettings,
-    /// The format. None: two lines for each row, for people.
+    /// The output format. None: human-readable text, two lines per row.
     pub format: Option<Format>,
     /// A new file. Empty: stdout.
     pub output_path: PathBuf,
@@ -36,11 +36,12 @@ pub struct DiffSettings {
 pub struct DiffReport {
     /// The range, the sources, the gaps, and the counts of all changes.
     pub summary: Summary,
-    /// The rows that differ, by the name that the table has at the end.
+    /// The counts of differing rows, keyed by the table's name at the end of the range.
     pub tables: BTreeMap<String, RowCounts>,
-    /// The number of rows that changed, but have their first values again, or do not exist again.
+    /// The number of rows whose changes cancel out: they got their initial values back, or were inserted and then
+    /// deleted.
     pub equal_rows: u64,
-    /// Tables whose rows were deleted without binlogs of them.
+    /// Tables that lost rows through a DDL. No binlog contains those rows.
     pub losses: Vec<Loss>,
     /// The number of changed rows that could not be compared, by reason.
     pub uncompared_rows: BTreeMap<String, u64>,
@@ -48,7 +49,7 @@ pub struct DiffReport {
     pub ddls: Vec<String>,
 }
 
-/// How a row differs. In a keyless table: how the copies of the row differ.
+/// The difference for one row. In a keyless table, `copies` identical rows were inserted or deleted.
 struct Difference {
     change: RowChange,
     copies: u64,
@@ -116,10 +117,10 @@ pub async fn diff(settings: &DiffSettings, shutdown: impl Future<Output = ()>) -
     Ok(report)
 }
 
-/// SQL deletes rows first, and inserts rows last, so that no row gets a key that another one still has.
+/// SQL output has three passes: deletes, updates, inserts. This order avoids duplicate-key errors.
 const SQL_PASSES: usize = 3;
 
-/// Returns in which pass SQL has a change.
+/// Returns the pass of the SQL output that writes this kind of change.
 fn sql_pass(kind: &ChangeKind) -> usize {
     match kind {
         ChangeKind::Delete(_) => 0,
@@ -155,7 +156,7 @@ fn compare_images(
             (Some(row), _) => (ChangeKind::Delete(row), net.added_copies.unsigned_abs()),
         }
     } else {
-        // Existing rows got the default in columns that were added later.
+        // For the comparison, fill columns that were added later with their defaults, as existing rows got them.
         let filled_before = convert(&net.before, true)?;
         let kind = match (convert(&net.before, false)?, convert(&net.after, true)?) {
             (None, None) => return Ok(None),
@@ -192,7 +193,8 @@ impl Difference {
         )
     }
 
-    /// Returns the changes to write as SQL. A row that gets another unique value is deleted and inserted, because another row may still have that value.
+    /// Returns the changes to write as SQL. An update of a unique key becomes a delete and an insert, because another
+    /// row may still hold the new value.
     fn sql_changes(&self) -> Vec<RowChange> {
         let change = |kind| RowChange { table: self.change.table.clone(), kind };
         match &self.change.kind {

@@ -8,13 +8,13 @@ use crate::condition::ConditionError;
 use crate::undo::UndoError;
 
 impl Error {
-    /// Makes an error of one that the live database returned.
+    /// Wraps an error from the live database.
     pub(crate) fn live_database(source: binlog_sink::Error) -> Self {
         Error::LiveDatabase { source }
     }
 }
 
-/// Why a command could not start or not finish. Everything that was restored before the error stays in the destination.
+/// Why a command failed. Anything restored before the error stays in the destination.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -24,7 +24,7 @@ pub enum Error {
     /// The settings contradict each other or cannot be read.
     #[error("{0}")]
     Config(String),
-    /// The user gave no stop for a restore into a database.
+    /// A restore into a database was requested without a stop position.
     #[error(
         "a restore into a database needs a stop. Without one, it would repeat the mistake. Add -before with the time or the commit_ts of the \
          mistake, which `reparo activity` shows. -before latest restores everything there is"
@@ -47,7 +47,7 @@ pub enum Error {
         /// As `db.table`.
         table: String,
     },
-    /// The destination has rows that somebody changed, or that a restore wrote before.
+    /// The destination contains rows that somebody else changed, or that an earlier restore wrote.
     #[error(
         "the destination is in use: somebody has changed its rows, or the range is already restored there. A restore would overwrite or duplicate \
          rows: {rows}. Restore into new databases (-rename shop:shop_restored) or another destination, undo only the mistake (`reparo undo`), \
@@ -57,7 +57,7 @@ pub enum Error {
         /// Some of the rows that differ.
         rows: String,
     },
-    /// The command refuses a flag that only a restore has.
+    /// A restore-only flag was given to another command.
     #[error("{0} works only for a restore")]
     RestoreOnlyFlag(&'static str),
     /// The thread that reads temporary files has panicked.
@@ -115,14 +115,14 @@ pub enum Error {
         #[source]
         source: binlog_catalog::Error,
     },
-    /// The restore table in the destination cannot be read or written.
+    /// The table that holds the restore state in the destination cannot be read or written.
     #[error("cannot read or save the state of the restore in the destination (schema tidb_binlog_reparo)")]
     RestoreTable {
         /// Why.
         #[source]
         source: binlog_sink::Error,
     },
-    /// The row in the restore table is not one that reparo writes.
+    /// The saved restore state cannot be parsed.
     #[error(
         "cannot understand the state of the last restore in the destination (table tidb_binlog_reparo.restore): {row}. Add -restart to start anew. \
          This duplicates rows of keyless tables that are already restored"
@@ -150,7 +150,7 @@ pub enum Error {
     /// `-continue` was given, but the destination is text.
     #[error("-continue needs a database as destination: only a database knows where the last restore ended")]
     ContinueNeedsDatabase,
-    /// `-continue` does not know the start of an interrupted restore, because an earlier version of reparo did not save it.
+    /// `-continue` cannot resume an interrupted restore, because an earlier version of reparo did not save its start.
     #[error(
         "the last restore into this destination was interrupted, and an earlier version of reparo did not save its start: {interrupted}. To finish it, \
          run its command again, with its start instead of -continue"
@@ -159,7 +159,7 @@ pub enum Error {
         /// Describes the interrupted restore.
         interrupted: String,
     },
-    /// Rows of the range belong to a table that the destination does not have.
+    /// The range changes a table that does not exist in the destination.
     #[error(
         "table {table} does not exist in the destination, but its rows change at commit_ts {commit_ts}. Restore the backup first, or start the range \
          before the table's CREATE TABLE"
@@ -217,7 +217,7 @@ pub enum Error {
     /// A full backup cannot be read.
     #[error(transparent)]
     Backup(#[from] binlog_backup::Error),
-    /// The backup has TIMESTAMPs, but does not name their time zone.
+    /// The backup contains TIMESTAMP values, but does not record their time zone.
     #[error(
         "{backup}: the table {table} has TIMESTAMPs, but the backup does not say in which time zone, as Dumpling never does. Add -backup-time-zone \
          with the zone of the TiDB that was dumped (SELECT @@time_zone, @@system_time_zone), as an offset such as +08:00, or as a name that the \
@@ -229,7 +229,7 @@ pub enum Error {
         /// As `db.table`.
         table: String,
     },
-    /// The destination does not have the full backup, and reparo cannot load it.
+    /// The destination holds only part of the full backup, and reparo will not load over existing tables.
     #[error(
         "cannot load the full backup: {why}. Reparo loads it only if the destination has none of its tables, and overwrites nothing. Drop them or use \
          another destination (-rename shop:shop_restored), or add -loaded if you have loaded the backup yourself"
@@ -238,13 +238,13 @@ pub enum Error {
         /// Why.
         why: String,
     },
-    /// The destination does not support the backup.
+    /// The backup cannot be loaded into this destination.
     #[error("cannot load the full backup: {why}")]
     CannotLoad {
         /// Why, and what to do.
         why: String,
     },
-    /// Loading another backup was interrupted.
+    /// An interrupted load blocks this one.
     #[error(
         "loading a backup into this destination was interrupted: {interrupted}. This is: {requested}. To finish the other one, run its command again, \
          without -restart. To give it up, drop the databases that it has created, and run this command with -restart"
@@ -293,17 +293,17 @@ pub enum Error {
         /// Describes the selection.
         tables: String,
     },
-    /// TiDB no longer has the rows of the moment, and there are no binlogs.
+    /// TiDB has garbage-collected the row versions of the requested moment, and no binlog source was given.
     #[error(
         "the live database no longer has its rows of {time} ({moment}). Add -from pd://HOST:PORT: then reparo takes the later changes back in the copy"
     )]
     OldRowsDeleted {
-        /// Everything at or below it should be in the copy.
+        /// The requested moment. The copy should include all commits at or below it.
         moment: CommitTs,
-        /// The same as a time.
+        /// `moment` as a local time.
         time: String,
     },
-    /// The rows that a table had at the moment are in no binlog.
+    /// A DDL replaced the table after the requested moment, and no binlog contains the earlier rows.
     #[error(
         "{table} {cause} at {commit_ts} ({time}), after the moment. No binlog has the rows that it had before. {advice}"
     )]
@@ -314,20 +314,20 @@ pub enum Error {
         cause: &'static str,
         /// When this happened.
         commit_ts: CommitTs,
-        /// The same as a time.
+        /// `commit_ts` as a local time.
         time: String,
-        /// What brings the rows back.
+        /// How the user can recover the rows.
         advice: String,
     },
-    /// Some later changes cannot be taken back.
+    /// Some changes made after the requested moment cannot be undone in the copy.
     #[error(
         "the later changes cannot be taken back: {reasons}. Restore a full backup and the binlogs after it (reparo restore -full-backup)"
     )]
     NotTakenBack {
-        /// Numbers of rows, each with the reason.
+        /// The reasons, each with the number of affected rows.
         reasons: String,
     },
-    /// Rows of the live table are not as the binlogs left them.
+    /// Some rows of the live table differ from their last image in the binlogs.
     #[error(
         "the live table differs from the binlogs: {rows}. Somebody changed these rows without binlogs, for example by an import, a TTL or TRUNCATE PARTITION. \
          So the earlier state of the table is not known. Restore a full backup and the binlogs after it (reparo restore -full-backup)"
@@ -336,7 +336,7 @@ pub enum Error {
         /// Some of the rows that differ.
         rows: String,
     },
-    /// The copy would get the name of an existing table.
+    /// A table with the copy's name already exists.
     #[error(
         "the destination already has the table {table}. Choose another database with -rename OLD:NEW, or drop or rename that table first"
     )]
@@ -364,7 +364,7 @@ pub enum Error {
     /// A signal ended the command while it loaded a backup.
     #[error("interrupted while loading the full backup. To resume, run the same command again")]
     LoadInterrupted,
-    /// The destination does not have as many rows as the backup.
+    /// After the load, a table's row count differs from the backup's.
     #[error(
         "the full backup is not loaded correctly: {why}. Drop its databases in the destination, and run the command again with -restart"
     )]
@@ -384,7 +384,7 @@ pub enum Error {
         /// The number of rows that it has.
         found: u64,
     },
-    /// The backup ended with an error, and its directory has a part of it.
+    /// The backup failed, and left an incomplete directory.
     #[error(
         "the backup failed, and {path} is incomplete (run the same command again to start anew, or delete this directory)"
     )]
@@ -398,19 +398,19 @@ pub enum Error {
     /// A signal ended the copy.
     #[error("interrupted. Nothing has its final name yet: to start anew, run the same command again")]
     CopyInterrupted,
-    /// Something has the name of the backup.
+    /// The backup's output path already exists.
     #[error("{path} exists. Choose another -out, or delete it first")]
     BackupExists {
         /// The directory.
         path: PathBuf,
     },
-    /// Another backup writes into the directory.
+    /// Another backup is writing to the directory.
     #[error("another reparo is writing {path}. Wait until it ends, or choose another -out")]
     BackupRunning {
         /// The directory.
         path: PathBuf,
     },
-    /// TiDB has deleted rows that the backup needs.
+    /// TiDB has garbage-collected row versions that the backup needs.
     #[error("TiDB no longer has all rows of {time}. Back up the present rows (without -before)")]
     BackupTooOld {
         /// The moment of the backup.
@@ -429,7 +429,7 @@ pub enum Error {
         /// Why.
         why: String,
     },
-    /// Used between threads: the receiver ended with an error, so the sender stops. Users see the receiver's error.
+    /// Internal: a sending thread stops because its receiver failed. Users see the receiver's error instead.
     #[error("stopped after another error")]
     ReceiverClosed,
     /// A signal ended the command.

@@ -33,7 +33,7 @@ pub(crate) fn read_group<T: DeserializeOwned>(values: &Value) -> Result<T, Error
     T::deserialize(values.clone()).map_err(|error| Error::Config(error.to_string()))
 }
 
-/// Returns the time zone that `-time-zone` names, or else that of this machine.
+/// Parses `-time-zone`. An empty name means the system time zone.
 pub(crate) fn time_zone(name: &str) -> Result<TimeZone, Error> {
     match name {
         "" => Ok(TimeZone::system()),
@@ -91,7 +91,7 @@ impl RangeFlags {
         self.range_of(self.source()?, tables)
     }
 
-    /// Like [`RangeFlags::range`], but accepts that no source is given. The source then has no stores.
+    /// Like [`RangeFlags::range`], but the source is optional. A missing source becomes an empty list of stores.
     pub(crate) fn range_with_optional_source(&self, tables: &TableFlags) -> Result<RangeSettings, Error> {
         let has_pumps = !matches!(self.from_pump.as_str(), "" | "false");
         let has_source = has_pumps || !self.from_store.is_empty() || !self.data_dir.is_empty();
@@ -100,7 +100,7 @@ impl RangeFlags {
     }
 
     fn range_of(&self, source: Source, tables: &TableFlags) -> Result<RangeSettings, Error> {
-        // The Go version of TiDB Binlog prints all tables that are in the files.
+        // Like the original, print every table in the binlog files, including system tables.
         let system_tables = source.is_files() && self.dest_type == "print";
         Ok(RangeSettings {
             source,
@@ -138,7 +138,8 @@ impl RangeFlags {
                     "the binlog files of a drainer cannot be restored into SQLite, because their DDL is MySQL's text. Restore into MySQL, MariaDB or TiDB, or read from pumps",
                 );
             }
-            // The original prints values as they are written in the files. Every other destination gets them as pumps would send them.
+            // For `print`, keep TIMESTAMPs as stored in the files, as the original does. For other destinations,
+            // convert them to the form that pumps send.
             let time_zone = (self.dest_type != "print").then(|| self.archive_zone()).transpose()?;
             return Ok(Source::Files { dir: PathBuf::from(&self.data_dir), time_zone });
         }
@@ -193,8 +194,8 @@ pub(crate) struct TableFlags {
 }
 
 impl TableFlags {
-    /// Returns the table filter. `-db` and `-table` count as `replicate-do-db` and `replicate-do-table`, and may have wildcards. Without `system_tables`, the filter selects
-    /// TiDB's system databases only if a list names them.
+    /// Builds the table filter. `-db` and `-table` extend `replicate-do-db` and `replicate-do-table`, and may contain
+    /// wildcards. If `system_tables` is false, TiDB's system databases are selected only when a list names them.
     fn filter(&self, system_tables: bool) -> Result<TableFilter, Error> {
         let pairs = |list: &[TableName]| -> Vec<(String, String)> {
             list.iter().map(|t| (t.db_name.clone(), t.tbl_name.clone())).collect()
@@ -219,12 +220,13 @@ impl TableFlags {
             .map_err(|e| Error::Config(format!("a filter is not a valid regular expression: {e}")))
     }
 
-    /// Whether a list selects single tables.
+    /// Whether `-table` or `replicate-do-table` is set.
     pub(crate) fn names_tables(&self) -> bool {
         !self.table.is_empty() || !self.replicate_do_table.is_empty()
     }
 
-    /// Describes all lists. Destinations save this text to recognise an interrupted restore, so it must be the same in all versions.
+    /// Describes the filters and renames. The destination stores this text to recognise an interrupted restore, so the
+    /// format must never change.
     pub(crate) fn describe(&self) -> String {
         let tables = |list: &[TableName]| -> Vec<String> {
             list.iter().map(|t| format!("{}.{}", t.db_name, t.tbl_name)).collect()
@@ -297,7 +299,7 @@ impl DestinationFlags {
     /// Returns the destination.
     ///
     /// # Errors
-    /// [`Error::Config`] for an unknown type, and for one that lacks its settings.
+    /// [`Error::Config`] if the type is unknown, or if its settings are missing or invalid.
     pub(crate) fn destination(
         &self,
         env: impl Fn(&str) -> Option<String>,
@@ -343,8 +345,8 @@ impl DestinationFlags {
 const MISSING_DATABASE: &str = "dest-db config must not be empty: -dest-type mysql needs a configuration file with host, port and user in [dest-db]; or write -into mysql://USER@HOST:PORT";
 
 impl DestinationFlags {
-    /// Returns a server with the account and the certificates of the destination, unless `user` names another account. `password_variable` is an
-    /// environment variable that has precedence over the destination's password.
+    /// Returns connection settings for `address`, reusing the user, password and certificates of `[dest-db]`. A
+    /// non-empty `user` overrides the user. The environment variable `password_variable` overrides the password.
     pub(crate) fn server(
         &self,
         user: &str,
@@ -386,7 +388,7 @@ impl ChangeFlags {
         }
     }
 
-    /// Describes the selected changes, as a continued sentence. Empty: all changes.
+    /// Describes the selection as a suffix such as `, transaction 5, where id = 1`. Empty if all changes are selected.
     pub(crate) fn describe(&self) -> String {
         let transaction = if self.txn == 0 { String::new() } else { format!(", transaction {}", self.txn) };
         let condition =

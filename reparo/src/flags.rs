@@ -279,7 +279,7 @@ pub(crate) const TLS: Group = Group::new(
     ],
 );
 
-/// Flags from before `-from`, `-start`, `-stop`, `-into`, `-format` and `-out`. They keep their meaning.
+/// The flags that predate `-from`, `-start`, `-stop`, `-into`, `-format` and `-out`. They still work as before.
 pub(crate) const OLDER_NAMES: Group = Group::new(
     "Older names",
     &[
@@ -322,5 +322,5 @@ pub(crate) const COMPATIBILITY: Group = Group::compatibility(&[Flag::switch(
     "Ignored: statements that a crash may repeat are always idempotent.",
 )]);
 
-/// The value of `-from-pump` if the user gives none: read from the pumps in the registry.
+/// The implied value of a bare `-from-pump`: read from all pumps in the registry.
 pub(crate) const REGISTRY: &str = "registry";

@@ -1,4 +1,5 @@
-//! Names the statements with which TiDB itself brings old rows back, while it still has them. They are faster than any restore.
+//! Suggests TiDB's own recovery statements, such as FLASHBACK. They work until TiKV garbage-collects the old row
+//! versions, and are faster than any restore.
 
 use std::time::Duration;
 
@@ -9,10 +10,10 @@ use crate::undo::Loss;
 
 const PD_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The part of a new name that says where its rows come from.
+/// The suffix for the names of recovered tables and databases.
 const NEW_NAME_SUFFIX: &str = "_recovered";
 
-/// Logs how TiDB can show the rows of `moment`, if it still has them.
+/// Logs the statements that recover the rows as of `moment`, if TiDB still has those versions.
 pub(crate) async fn announce(range: &RangeSettings, moment: Option<CommitTs>) {
     let Some(moment) = moment.filter(|moment| moment.raw() > 0) else { return };
     if oldest_version(range).await.is_none_or(|oldest| oldest > moment.ts()) {
@@ -34,7 +35,7 @@ pub(crate) async fn announce(range: &RangeSettings, moment: Option<CommitTs>) {
     tracing::info!("  after DROP DATABASE: {}", database_statement(database));
 }
 
-/// Returns how TiDB can bring lost tables back, one line for each statement. Empty: it no longer has their rows.
+/// Returns a line of advice for each lost table that TiDB can still recover.
 pub(crate) async fn advice_for_losses(range: &RangeSettings, losses: &[Loss]) -> Vec<String> {
     if losses.is_empty() {
         return Vec::new();
@@ -47,7 +48,7 @@ pub(crate) async fn advice_for_losses(range: &RangeSettings, losses: &[Loss]) ->
     lines
 }
 
-/// Returns what brings back the rows that a table had before `cause`, as a sentence.
+/// Returns one sentence on how to recover the rows that `table` had before `cause`.
 pub(crate) async fn advice_for_lost_table(
     range: &RangeSettings,
     table: &str,
@@ -61,7 +62,7 @@ pub(crate) async fn advice_for_lost_table(
     }
 }
 
-/// Returns from when on TiKV has all versions of rows. None: the source of the binlogs has no PD, or it does not answer.
+/// Returns TiKV's GC safe point. None: no PD is configured, or PD does not answer.
 async fn oldest_version(range: &RangeSettings) -> Option<Ts> {
     if range.cluster.pd_urls.is_empty() {
         return None;
@@ -106,7 +107,7 @@ fn database_statement(database: &str) -> String {
     format!("FLASHBACK DATABASE {} TO {new_name}; (TiDB 6.4 or later)", quoted(database))
 }
 
-/// Returns a query that shows the rows of `moment`, whatever the time zone of its session is.
+/// Returns a query that reads `table` as of `moment`, independent of the session's time zone.
 fn select_statement(table: &str, moment: CommitTs) -> String {
     let millis = moment.ts().physical();
     format!(

@@ -1,4 +1,4 @@
-//! The intervals of a histogram. They begin at full hours and at midnight in the time zone of the output.
+//! The intervals of a histogram. They are aligned to full hours and to midnight in the output time zone.
 
 use std::time::Duration;
 
@@ -16,8 +16,8 @@ pub(crate) fn start_of_interval(millis: u64, length: Duration) -> u64 {
     start_in_zone(millis, length, &output_zone())
 }
 
-/// Returns the length of the intervals by which pumps count. Each of them is inside one interval of `length` in any time zone, because time zones
-/// differ from UTC by a multiple of 15 minutes.
+/// Returns the interval length for counting in the pumps: the GCD of `length` and 15 minutes. UTC offsets are multiples
+/// of 15 minutes, so a counted interval never straddles two histogram intervals.
 pub(crate) fn counted_interval(length: Duration) -> Duration {
     let (mut divisor, mut remainder) = (length.as_secs(), QUARTER_SECONDS);
     while remainder > 0 {
@@ -62,7 +62,8 @@ fn days(length: Duration) -> Option<i64> {
     seconds.is_multiple_of(DAY_SECONDS).then_some((seconds / DAY_SECONDS) as i64)
 }
 
-/// Returns the start of the date that is `days` after `date`. If clocks are set forward at midnight, it is the first moment after that.
+/// Returns midnight, `days` days after `date`. If a clock change skips that midnight, returns the first instant of the
+/// day.
 fn midnight(date: Date, days: i64, zone: &TimeZone) -> Option<u64> {
     let date = date.checked_add(SignedDuration::from_hours(24 * days)).ok()?;
     let start = date.to_zoned(zone.clone()).ok()?;

@@ -1,4 +1,4 @@
-//! Keeps the old versions of rows in TiKV while reparo reads a snapshot.
+//! Holds back TiKV's garbage collection while reparo reads a snapshot.
 
 use std::time::Duration;
 
@@ -7,12 +7,12 @@ use binlog_sink::SnapshotReader;
 use binlog_types::TlsConfig;
 use tokio::task::JoinHandle;
 
-/// If reparo is killed, TiKV keeps the versions this much longer.
+/// How long the hold lasts without renewal, for example after reparo is killed.
 const KEEP_FOR: Duration = Duration::from_secs(600);
 const RENEW_INTERVAL: Duration = Duration::from_secs(180);
 const PD_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// While this exists, TiKV deletes no versions that it has now.
+/// A guard that keeps TiKV from garbage-collecting the row versions that exist now.
 #[derive(Debug)]
 pub(crate) struct KeptVersions {
     /// None: the server is not TiDB, or its PD does not answer.

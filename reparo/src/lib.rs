@@ -1,6 +1,7 @@
 //! Reparo: restores a database to any moment, takes changes back, and shows the history of rows.
 //!
-//! Every command reads a checked range of binlogs ([`binlog_range`]). It ends with success only if it has read all of the range.
+//! Every command reads a checked range of binlogs ([`binlog_range`]). A command succeeds only if it has read the whole
+//! range.
 //!
 //! - [`Task`]: a command with its settings, read from flags, environment and file. Start here.
 //! - [`restore`], [`plan`]: apply a range to a destination, or say what that would do.

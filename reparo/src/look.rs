@@ -17,30 +17,31 @@ use crate::read_events::read_batches;
 use crate::row_text::{change_text, values_text};
 use crate::text::{Format, TextWriter};
 
-/// A reader looks for at most this many keys of a row.
+/// The most keys of one row to look up in the index. With more keys, the reader stops filtering by key.
 const MAX_WANTED_KEYS: usize = 16;
 
-/// Keys are compared as text, so that the index can find them.
+/// A hint for when `-key` matches nothing. Keys are compared as text, so that the index can find them.
 const KEY_SPELLING: &str = "no change has this -key. Write it as reparo shows it: 7 and not 007, 2026-06-05 and not 2026-6-5. For bytes, use -where \"id = 0x00ff\"";
 
 /// The values of a key, as text.
 type Key = Vec<Vec<u8>>;
 
-/// A row that the user selected by its key. If its key changes, the row is still found by the new one.
+/// Tracks the row selected with `-key`, even across changes of its key.
 #[derive(Clone, Debug, Default)]
 pub struct FollowedKey {
     initial_key: Key,
     /// The names of the key's columns. Empty: the user gave only values, in the order of the table's key.
     column_names: Vec<String>,
-    /// Keys that the row got later, by database, table id and table name. Only tables of binlog files need the name.
+    /// The row's later keys, by database, table id and table name. The name is only needed for binlog files, which have
+    /// no table ids.
     later_keys: HashMap<(Arc<str>, TableId, String), HashSet<Key>>,
     changes_without_key: u64,
-    /// The initial key and the later ones, as pumps look for them.
+    /// The initial key and all later keys, in the form that is sent to the pumps.
     wanted_keys: Vec<RowKey>,
 }
 
 impl FollowedKey {
-    /// Reads `5,x` or `id=5,name=x`. There can be spaces around `=`, as in the output.
+    /// Parses `5,x` or `id=5,name=x`. Allows spaces around `=`, so that keys can be pasted from the output.
     pub(crate) fn parse(text: &str) -> Self {
         let parts: Vec<&str> = text.split(',').map(str::trim).collect();
         let named: Option<Vec<(&str, &str)>> = parts.iter().map(|part| split_name(part)).collect();
@@ -58,7 +59,7 @@ impl FollowedKey {
         !self.column_names.is_empty()
     }
 
-    /// Returns the indexes of the key's columns in `table`. None: the table has another key.
+    /// Returns the indexes of the key's columns in `table`. None: the given key does not fit this table.
     fn key_columns(&self, table: &Table) -> Option<Vec<usize>> {
         if self.column_names.is_empty() {
             return key_columns(table).filter(|columns| columns.len() == self.initial_key.len());
@@ -67,14 +68,14 @@ impl FollowedKey {
         self.column_names.iter().map(index).collect()
     }
 
-    /// Returns whether this is a change of the row, and remembers the row's new key.
+    /// Returns whether `change` affects the followed row. If the change gives the row a new key, follows that key too.
     fn follow_change(&mut self, change: &RowChange) -> bool {
         let table = &change.table.table;
         let Some(columns) = self.key_columns(table) else {
             self.changes_without_key += 1;
             return false;
         };
-        // Like the table, treat `a` and `A` as equal if the column has such a collation.
+        // Ignore case if the column's collation does.
         let comparable = |index: &usize, text: Vec<u8>| {
             let ignores_case =
                 table.columns.get(*index).is_some_and(|column| column.ty.collate.ends_with("_ci"));
@@ -112,7 +113,7 @@ impl FollowedKey {
         is_followed
     }
 
-    /// Returns a warning if some tables do not have such a key.
+    /// Returns a warning if the given key did not fit some of the changed tables.
     fn warning(&self) -> Option<String> {
         let changes = Some(self.changes_without_key).filter(|changes| *changes > 0)?;
         Some(if self.column_names.is_empty() {
@@ -126,7 +127,8 @@ impl FollowedKey {
     }
 }
 
-/// Splits `id=5` or `id = 5`. If the text before `=` cannot be the name of a column, as in `a.b=c`, all of it is a value.
+/// Splits `id=5` or `id = 5` into name and value. Returns `None` if the text before `=` is not a valid column name, as
+/// in `a.b=c`.
 fn split_name(text: &str) -> Option<(&str, &str)> {
     let (name, value) = text.split_once('=')?;
     let name = name.trim_end();
@@ -141,13 +143,13 @@ pub struct LookSummary {
     pub shown: u64,
     /// Changes that were read.
     pub read: u64,
-    /// Whether `-limit` was reached, so that there may be more.
+    /// Whether `-limit` was reached. If so, more changes may match.
     pub limit_reached: bool,
-    /// How much the pumps have read for this.
+    /// How many bytes the pumps read and skipped for this command.
     pub bytes: ReadBytes,
 }
 
-/// Says how much was read, and how much the index has saved.
+/// Describes how many bytes were read, and whether the index allowed skipping the rest.
 pub(crate) fn bytes_text(bytes: ReadBytes) -> String {
     let ReadBytes { read, skipped } = bytes;
     match read + skipped {
@@ -167,7 +169,7 @@ pub(crate) fn bytes_text(bytes: ReadBytes) -> String {
 pub struct LookSettings {
     /// The range, and its tables.
     pub range: RangeSettings,
-    /// The format. None: two lines for each change, for people.
+    /// The output format. None: human-readable text, two lines per change.
     pub format: Option<Format>,
     /// A new file. Empty: stdout.
     pub output_path: PathBuf,
@@ -202,12 +204,13 @@ pub async fn look(settings: &LookSettings, shutdown: impl Future<Output = ()>) -
     tokio::pin!(shutdown);
     loop {
         let wanted_keys = match &followed {
-            // A row that often gets another key is rare. Do not start again for each of them.
+            // Each new key restarts the scan. In the rare case of many keys, scan without a key filter instead.
             Some(followed) if followed.wanted_keys.len() <= MAX_WANTED_KEYS => followed.wanted_keys.clone(),
             _ => Vec::new(),
         };
         let mut reader = range.open_selective_reader(part, wanted_keys.clone(), None).await?;
-        // The record after which to start again, because the row got another key. The pumps may have left out its changes.
+        // Set to the record that changed the row's key. The scan restarts after that record, because the pumps may have
+        // filtered out changes under the new key.
         let mut restart_after: Option<RecordId> = None;
         read_batches(part, &mut reader, "reading", shutdown.as_mut(), |batch| {
             for event in &batch.events {
@@ -253,7 +256,7 @@ pub async fn look(settings: &LookSettings, shutdown: impl Future<Output = ()>) -
                     return Ok(false);
                 }
             }
-            // The user wants to see the first changes before the last ones are found.
+            // Flush each batch, so that the user sees results while the scan continues.
             writer.flush()?;
             Ok(true)
         })

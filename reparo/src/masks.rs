@@ -1,6 +1,6 @@
-//! `-mask`: columns whose values nobody may see, neither in the output nor in errors and logs.
+//! `-mask`: hides the values of selected columns in output, errors and logs.
 //!
-//! The masks apply to the whole process, because rows are shown in many places.
+//! The masks are process-wide, because many parts of the code format rows.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -24,16 +24,17 @@ struct Mask {
     database: NamePattern,
     table: NamePattern,
     column: NamePattern,
-    /// The column as the user wrote it, if that is one name without wildcards.
+    /// The column name as the user wrote it. `None` if the mask contains wildcards, or the column is a regular
+    /// expression.
     column_name: Option<String>,
 }
 
 impl Masks {
-    /// Reads texts such as `shop.users.email` or `*.*.email`. `renames` has pairs `OLD:NEW`: a mask for a database also hides columns under its new
-    /// name.
+    /// Parses masks such as `shop.users.email` or `*.*.email`. `renames` holds `OLD:NEW` pairs. A mask that matches
+    /// `OLD` also applies to `NEW`.
     ///
     /// # Errors
-    /// [`Error::Config`] for a text that does not name columns.
+    /// [`Error::Config`] if a mask is not of the form `DB.TABLE.COLUMN`.
     pub(crate) fn parse(texts: &[String], renames: &[String]) -> Result<Self, Error> {
         let mut masks = Vec::new();
         for text in texts {
@@ -61,7 +62,7 @@ impl Masks {
         self.0.is_empty()
     }
 
-    /// Whether a column is hidden. If the database is not known, a mask for any database counts.
+    /// Whether a column is masked. If `database` is `None`, only the table and column names must match.
     fn hides(&self, database: Option<&str>, table: &str, column: &str) -> bool {
         self.0.iter().any(|mask| {
             database.is_none_or(|name| mask.database.matches(name))
@@ -70,7 +71,7 @@ impl Masks {
         })
     }
 
-    /// Returns hidden columns that the table does not have.
+    /// Returns the columns that masks name literally for `table`, but that `table` lacks.
     fn unknown_columns<'a>(&'a self, table: &'a TableRef) -> impl Iterator<Item = &'a str> {
         let masks = self
             .0
@@ -82,7 +83,7 @@ impl Masks {
         })
     }
 
-    /// Hides these columns from now on. A process calls this once, before it reads rows.
+    /// Activates these masks for the whole process. Call this once, before reading any rows.
     pub(crate) fn install(self) {
         if !self.is_empty() {
             hide_values();
@@ -95,12 +96,12 @@ fn invalid(text: &str) -> Error {
     Error::Config(format!("-mask: {text:?} is not DB.TABLE.COLUMN, such as shop.users.email or '*.*.email'"))
 }
 
-/// Whether the user hides a column. If the database is not known, a mask for any database counts.
+/// Whether the installed masks hide a column. If `database` is `None`, only the table and column names must match.
 pub(crate) fn hides(database: Option<&str>, table: &str, column: &str) -> bool {
     MASKS.get().is_some_and(|masks| masks.hides(database, table, column))
 }
 
-/// Warns about hidden columns that a table of the event does not have, because the user may have mistyped them.
+/// Warns if a mask names a column that a table in `event` lacks. The name is probably a typo.
 pub(crate) fn warn_unknown_columns(event: &Event) {
     let Event::Transaction(transaction) = event else { return };
     let Some(masks) = MASKS.get().filter(|masks| !masks.is_empty()) else { return };
@@ -123,20 +124,20 @@ pub(crate) fn warn_unknown_columns(event: &Event) {
 #[derive(Debug)]
 pub(crate) struct EventMask {
     masks: Masks,
-    /// The table of the last change, to check its columns only once.
+    /// Caches the last change's table, so that its columns are not matched again for every row.
     last_table: Option<MaskedTable>,
 }
 
 #[derive(Debug)]
 struct MaskedTable {
     original: TableRef,
-    /// The table with hidden columns as texts.
+    /// The table definition, with masked columns retyped as VARCHAR.
     masked: TableRef,
     hidden_columns: Vec<usize>,
 }
 
 impl EventMask {
-    /// Hides the columns that the user hides.
+    /// Returns an `EventMask` that applies the process-wide masks.
     pub(crate) fn installed() -> Self {
         Self::new(MASKS.get().cloned().unwrap_or_default())
     }
@@ -145,7 +146,7 @@ impl EventMask {
         EventMask { masks, last_table: None }
     }
 
-    /// Returns the event without hidden values.
+    /// Returns the event with masked values replaced by a placeholder.
     pub(crate) fn apply<'a>(&mut self, event: &'a Event) -> Cow<'a, Event> {
         if self.masks.is_empty() || matches!(event, Event::Ddl(_)) {
             return Cow::Borrowed(event);
@@ -188,7 +189,7 @@ impl MaskedTable {
         let mut hidden_columns = Vec::new();
         for (index, column) in definition.columns.iter_mut().enumerate() {
             if masks.hides(Some(&table.schema), &table.table.name, &column.name) {
-                // All formats show a text as it is.
+                // Retype the column as VARCHAR, so that every format prints the placeholder verbatim.
                 column.ty = ColumnType::varchar(HIDDEN_VALUE.len() as u32);
                 hidden_columns.push(index);
             }

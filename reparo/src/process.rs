@@ -24,11 +24,12 @@ use crate::summary::Summary;
 use crate::table_copy::{TableCopyReport, copy_tables_with_log};
 use crate::undo::{UndoReport, undo_with_log};
 
-/// The tracing target of messages that only the log file needs. The terminal shows only targets of this program, see [`init_terminal_logging`].
+/// The tracing target for messages that belong only in the log file. The terminal filters this target out; see
+/// [`init_terminal_logging`].
 const FILE_ONLY: &str = "reparo";
 
-/// Runs one command, and returns the exit code of the process: 0 only if the command has read the whole range and found nothing wrong. `args` is the
-/// command line without the program's name.
+/// Runs one command, and returns the process's exit code. The code is 0 only if the command read the whole range and
+/// found no problem. `args` excludes the program name.
 pub fn main(args: Vec<OsString>) -> ExitCode {
     let has_environment =
         std::env::vars_os().any(|(name, _)| name.to_string_lossy().starts_with(PROGRAM.env_prefix));
@@ -73,7 +74,7 @@ fn run(task: &Task, log: &LogSettings) -> anyhow::Result<()> {
                 let mut actions = ActionLog::new(settings.database());
                 let result = Box::pin(load_and_restore(settings, shutdown(), &mut actions)).await;
                 let summary = log_end(actions, result, restored_changes).await?;
-                // Stdout may have the restored data.
+                // Use stderr, because stdout may carry the restored data.
                 writeln!(std::io::stderr(), "{summary}")?;
             }
             Task::Undo(settings) => {
@@ -155,7 +156,7 @@ fn run(task: &Task, log: &LogSettings) -> anyhow::Result<()> {
     })
 }
 
-/// Notes in the action log how a command ended. Returns the result of the command.
+/// Records the command's outcome in the action log, and passes `result` through.
 async fn log_end<T>(
     log: ActionLog,
     result: Result<T, Error>,

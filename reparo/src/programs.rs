@@ -8,7 +8,7 @@ use crate::flags::{
     RESTORE, ROWS, SCHEMA, SOURCE, TABLES, TLS, WINDOW,
 };
 
-/// `reparo` without a command: restores, as the Go version of TiDB Binlog does. Its help introduces all commands.
+/// `reparo` without a command, which restores as the original does. Its help lists all commands.
 pub const PROGRAM: Program = Program {
     name: "reparo",
     usage: "reparo COMMAND [FLAGS]",
@@ -308,7 +308,7 @@ pub(crate) const BACKUP: Program = Program {
     ..PROGRAM
 };
 
-/// Flags that a command refuses, separated by commas, and why.
+/// Pairs of a comma-separated list of flags and the reason why a command refuses them.
 type RefusedFlags = &'static [(&'static str, &'static str)];
 
 const FOR_RESTORES: &str = "works only for a restore";

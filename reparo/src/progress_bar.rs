@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use crate::counts::Counts;
 
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
-/// The length of the bar in internal steps. The terminal shows it as 100 %.
+/// The number of steps that make up 100% of the bar.
 const BAR_LENGTH: u64 = 10_000;
 
 #[derive(Debug)]
@@ -39,7 +39,8 @@ impl ProgressBar {
         ProgressBar { bar, verb, range, start: range.after, started_at: now, logged_at: now }
     }
 
-    /// Shows that everything at or below `position` is done. `first_commit_ts` is that of the first event.
+    /// Shows that everything at or below `position` is done. `first_commit_ts` is the commit_ts of the range's first
+    /// event.
     pub(crate) fn update(&mut self, counts: &Counts, first_commit_ts: Option<CommitTs>, position: CommitTs) {
         if self.start.raw() == 0
             && let Some(first_commit_ts) = first_commit_ts
@@ -88,7 +89,7 @@ fn fraction(start: CommitTs, through: CommitTs, position: CommitTs) -> f64 {
     (position.raw().saturating_sub(start.raw()) as f64 / length as f64).clamp(0.0, 1.0)
 }
 
-/// Estimates how long the rest takes. Empty: too early to tell.
+/// Formats an estimate of the remaining time. Returns an empty string if it is too early to estimate.
 fn time_left(elapsed: Duration, fraction: f64) -> String {
     if fraction < 0.01 || elapsed.as_secs() < 1 {
         return String::new();

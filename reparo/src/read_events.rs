@@ -12,8 +12,8 @@ use crate::error::Error;
 use crate::masks::warn_unknown_columns;
 use crate::progress_bar::ProgressBar;
 
-/// Calls `each` for every event of the range, until `each` returns false. Returns how many records were skipped. `verb` describes the command in the
-/// progress, for example `reading`.
+/// Calls `each` for every event in the range, until `each` returns false. Returns the number of skipped records. `verb`
+/// labels the progress display, for example `reading`.
 ///
 /// # Errors
 /// The errors of `reader` and `each`, and [`Error::Interrupted`] if `shutdown` completes.

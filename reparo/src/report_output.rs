@@ -18,7 +18,8 @@ pub(crate) struct ReportOutput {
 }
 
 impl ReportOutput {
-    /// Opens the output. Call this before the work starts, so that a file that exists already is an early error. An empty `path` is stdout.
+    /// Opens `path`, or stdout if `path` is empty. Call this before the work starts, to fail early if the file already
+    /// exists.
     ///
     /// # Errors
     /// [`Error::Config`] for an unknown format, [`Error::Output`] if the file exists or cannot be created.
@@ -38,10 +39,10 @@ impl ReportOutput {
     }
 }
 
-/// Reads `-format` of a command that prints a report. Empty: text.
+/// Parses `-format` for a report command, and returns whether it is `json`. The default is text.
 ///
 /// # Errors
-/// [`Error::Config`] for a format that reports do not have.
+/// [`Error::Config`] for any format other than `text` and `json`.
 pub(crate) fn is_json(format: &str) -> Result<bool, Error> {
     match format.trim() {
         "" | "text" => Ok(false),

@@ -1,4 +1,4 @@
-//! Shows rows and their changes to people.
+//! Formats rows and row changes as human-readable text.
 
 use binlog_catalog::{ChangeKind, Column, Row, RowChange, Table, Value};
 use binlog_sink::key_columns;
@@ -6,7 +6,7 @@ use binlog_types::HIDDEN_VALUE;
 
 use crate::masks;
 
-/// Names a row by the columns of its key, for example `(id = 5)`. In a keyless table: by the first four columns.
+/// Identifies a row by its key columns, for example `(id = 5)`. For a keyless table, uses the first four columns.
 pub(crate) fn key_text(key: Option<&[usize]>, table: &Table, row: &Row) -> String {
     let first_columns: Vec<usize> = (0..table.columns.len().min(4)).collect();
     let column_text = |index: &usize| {

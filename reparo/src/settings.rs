@@ -38,7 +38,7 @@ pub enum Task {
     Restore(RestoreSettings),
     /// Show what a restore would do.
     Plan(RestoreSettings),
-    /// Copy tables of a running database as they were.
+    /// Copy tables from a running database, as of a given moment.
     CopyTables(Box<TableCopySettings>),
     /// Copy a running database into files.
     Backup(Box<BackupSettings>),
@@ -60,7 +60,7 @@ pub enum Task {
     Drill(Box<DrillSettings>),
 }
 
-/// The log, and how people and programs see what a command finds.
+/// Settings for logging and for the output of reports.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct LogSettings {
@@ -68,9 +68,10 @@ pub struct LogSettings {
     pub log_file: String,
     /// `debug`, `info`, `warn`, `error` or `fatal`.
     pub log_level: String,
-    /// The name of the time zone of all times that people read. Empty: that of this machine.
+    /// The time zone for displayed times. Empty: the system time zone.
     pub time_zone: String,
-    /// The form of a report: `text` or `json`. Empty: text. Other commands have their formats in their own settings.
+    /// The report format: `text` or `json`. Empty: text. Commands that write changes keep their format in their own
+    /// settings.
     pub format: String,
     /// A new file for a report. Empty: stdout.
     pub out: PathBuf,
@@ -84,18 +85,18 @@ impl LogSettings {
     /// Returns the columns to hide.
     ///
     /// # Errors
-    /// [`Error::Config`] for a text that does not name columns.
+    /// [`Error::Config`] if a mask is not of the form `DB.TABLE.COLUMN`.
     pub(crate) fn masks(&self) -> Result<Masks, Error> {
         Masks::parse(&self.mask, &self.rename)
     }
 }
 
 impl Task {
-    /// Reads the settings of `command`: its arguments, the environment, the configuration file, and the defaults. `now` is the present time, for times
-    /// without a date.
+    /// Loads the settings of `command` from the arguments, the environment, the configuration file and the defaults.
+    /// `now` supplies the date for times given without one.
     ///
     /// # Errors
-    /// What to print before the program ends: help, or what is wrong with the settings.
+    /// The text to print before exiting: the help, or an error in the settings.
     pub fn load(
         command: Command,
         args: impl IntoIterator<Item = OsString>,
@@ -138,14 +139,15 @@ impl Task {
         }
         let mut values = values.clone();
         if let Some(settings) = values.as_table_mut() {
-            // The configuration file may have common flags that only other commands use.
+            // Drop the common flags that this command refuses. A shared configuration file may set them for other
+            // commands.
             for (flag, _) in command.program().refused_flags() {
                 if matches!(flag, "into" | "format" | "out") {
                     settings.remove(flag);
                 }
             }
             if matches!(command, Command::Activity | Command::Check | Command::Actions) {
-                // These are for the report. `LogSettings` has them.
+                // For these commands, `out` and `format` apply to the report, and `LogSettings` reads them.
                 settings.remove("out");
                 let format = settings.remove("format");
                 is_json(format.as_ref().and_then(Value::as_str).unwrap_or_default())?;
@@ -155,7 +157,7 @@ impl Task {
         let (range, tables): (RangeFlags, TableFlags) = (read_group(values)?, read_group(values)?);
         let restores = matches!(command, Command::Restore | Command::RestoreWithBackup | Command::Plan);
         if range.continue_last && !restores {
-            // The configuration file may contain this key. If it were ignored, the command would read another range.
+            // The key may come from the configuration file. Ignoring it would silently read a different range.
             return Err(Error::RestoreOnlyFlag("-continue"));
         }
         let destination: DestinationFlags = read_group(values)?;
@@ -226,7 +228,7 @@ impl Task {
         })
     }
 
-    /// Whether the task writes SQL that changes rows when somebody runs it.
+    /// Whether the task outputs SQL statements that modify rows.
     fn writes_sql(&self) -> bool {
         match self {
             Task::Restore(RestoreSettings { destination, .. }) => {
@@ -403,7 +405,7 @@ fn diff(
     Ok(settings)
 }
 
-/// Returns the format of a command that only shows changes. None: text for people.
+/// Returns the output format for a command that only shows changes. None: human-readable text.
 fn text_format(
     destination: &DestinationFlags,
     env: impl Fn(&str) -> Option<String>,

@@ -22,7 +22,7 @@ pub struct Summary {
     pub gaps: Vec<SourceGap>,
     /// Gaps of earlier restores that this one continues.
     pub earlier_gaps: Vec<String>,
-    /// Where an interrupted restore resumed. The counts do not include earlier events.
+    /// The position after which an interrupted restore resumed. `counts` excludes earlier events.
     pub resumed_after: Option<CommitTs>,
     /// The DDL before which the restore stopped (`-until-next-ddl`).
     pub next_ddl: Option<(CommitTs, String)>,
@@ -43,7 +43,7 @@ impl Summary {
         }
     }
 
-    /// Adds the gaps that the destination has saved, without those of this restore.
+    /// Sets `earlier_gaps` to the gaps saved in the destination, excluding this restore's own gaps.
     pub(crate) fn add_earlier_gaps(&mut self, saved_gaps: Vec<String>) {
         let own_gaps: Vec<String> =
             self.gaps.iter().map(|gap| without_backslashes(&gap.to_string())).collect();

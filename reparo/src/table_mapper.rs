@@ -1,6 +1,7 @@
 //! Maps rows of binlog files to the destination's tables.
 //!
-//! The files contain columns and types, but no keys. The mapper reads the keys from the destination, once for each table until the next DDL.
+//! The files contain column names and types, but no key definitions. The mapper reads each table's keys from the
+//! destination, and caches them until the next DDL.
 
 mod collations;
 mod ddl;
@@ -17,16 +18,16 @@ use binlog_types::{CommitTs, StartTs};
 use self::collations::Collations;
 use crate::error::Error;
 
-/// Keep at most this many mappings. If there are more, delete all and start again.
+/// The capacity of the mapping cache. When the cache is full, it is cleared.
 const MAX_MAPPINGS: usize = 4096;
 
-/// Finds the values for the destination's table in rows of the files.
+/// Maps the columns of a table in the binlog files to the columns of the destination table.
 #[derive(Debug)]
 struct Mapping {
     destination_table: TableRef,
-    /// The index in the files' rows, for each column of the destination's table.
+    /// For each destination column, the index of its value in a row from the files.
     columns: Vec<Option<usize>>,
-    /// Keeps the files' definition, so that no other one gets its address.
+    /// Keeps the definition alive, because its address is part of the cache key and must not be reused.
     _definition: Arc<Table>,
 }
 
@@ -36,7 +37,7 @@ pub(crate) struct TableMapper {
     session: Session,
     collations: Collations,
     destination_tables: HashMap<(String, String), TableRef>,
-    /// By the name of the database, and the address of the table's definition in the files.
+    /// Keyed by the database name and the address of the table definition from the files.
     mappings: HashMap<(Arc<str>, usize), Arc<Mapping>>,
     last_commit_ts: CommitTs,
     /// How many earlier records have the same commit_ts.
@@ -44,7 +45,8 @@ pub(crate) struct TableMapper {
 }
 
 impl TableMapper {
-    /// Connects to the destination. `compares_bytes`: the source compares texts by their bytes, whatever their collations say.
+    /// Connects to the destination. `compares_bytes` means that the source ignores collations, and compares strings
+    /// byte by byte.
     pub(crate) async fn open(destination: &Destination, compares_bytes: bool) -> Result<Self, Error> {
         let sink_error = |source| Error::Sink { position: CommitTs::ZERO, source };
         let mut session = Session::open(destination).await.map_err(sink_error)?;
@@ -106,7 +108,7 @@ impl TableMapper {
         Ok(mapping)
     }
 
-    /// Returns the definition that a table of the files has in the destination.
+    /// Returns the destination's definition of `file_table`.
     async fn describe(&mut self, file_table: &TableRef, commit_ts: CommitTs) -> Result<TableRef, Error> {
         let name = (file_table.schema.to_string(), file_table.table.name.clone());
         if let Some(known) = self.destination_tables.get(&name) {

@@ -14,9 +14,9 @@ use crate::masks::EventMask;
 /// The form in which events are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// Text for people, as the Go version of TiDB Binlog prints it.
+    /// Human-readable text in the original's format.
     Print,
-    /// SQL for this server.
+    /// SQL in the given dialect.
     Sql(SqlDialect),
     /// Lines with one JSON object each.
     Json,
@@ -32,7 +32,7 @@ pub(crate) struct TextWriter {
     output_name: String,
     out: Box<dyn Write + Send>,
     mask: EventMask,
-    /// The transaction that is written after BEGIN, but still needs COMMIT, because more chunks of it may follow.
+    /// The transaction whose BEGIN is written, but whose COMMIT is not, because more chunks may follow.
     open_transaction: Option<RecordId>,
 }
 
@@ -85,7 +85,7 @@ impl TextWriter {
         result.map_err(|source| self.output_error(source))
     }
 
-    /// Ends the output after an error. The last transaction may be incomplete, so SQL rolls it back.
+    /// Ends the output after an error. Writes ROLLBACK if a SQL transaction is open, because it may be incomplete.
     pub(crate) fn abandon(&mut self) -> Result<(), Error> {
         let result = match self.open_transaction.take() {
             Some(_) => writeln!(self.out, "ROLLBACK;"),
@@ -119,7 +119,7 @@ fn end_transaction(out: &mut dyn Write, open_transaction: &mut Option<RecordId>)
     }
 }
 
-/// Writes an event as SQL. `open_transaction` is the one that still needs COMMIT.
+/// Writes an event as SQL. `open_transaction` tracks the transaction whose COMMIT is not written yet.
 fn write_sql(
     out: &mut dyn Write,
     event: &Event,

@@ -13,7 +13,8 @@ use serde_json::json;
 use super::table_files::{BackedUpTable, FileChecksum, file_name};
 use crate::error::Error;
 
-/// Marks a directory as an incomplete backup, which reparo may delete. The running backup has it locked.
+/// A marker file: the directory is an incomplete backup, which reparo may delete. A running backup holds a lock on this
+/// file.
 const MARKER: &str = "reparo-backup-is-incomplete";
 const SCHEMA_HEADER: &str = "/*!40014 SET FOREIGN_KEY_CHECKS=0*/;\n/*!40101 SET NAMES utf8mb4*/;\n";
 
@@ -30,12 +31,12 @@ fn output_error(path: &Path) -> impl Fn(io::Error) -> Error {
 }
 
 impl BackupDirectory {
-    /// Checks that nothing has the name of the backup yet.
+    /// Fails if `path` already exists.
     pub(super) fn check_name(path: &Path) -> Result<(), Error> {
         if path.exists() { Err(Error::BackupExists { path: path.to_owned() }) } else { Ok(()) }
     }
 
-    /// Creates the directory. Deletes one that an interrupted backup has left.
+    /// Creates the `.incomplete` directory. First deletes any leftover from an interrupted backup.
     pub(super) fn create(final_path: &Path) -> Result<Self, Error> {
         let path = final_path.with_added_extension("incomplete");
         let marker = path.join(MARKER);
@@ -44,7 +45,7 @@ impl BackupDirectory {
             lock.try_lock().map_err(|_| Error::BackupRunning { path: path.clone() })?;
             fs::remove_dir_all(&path).map_err(output_error(&path))?;
         }
-        // A backup may have secrets, so only its owner may read it.
+        // A backup may contain sensitive data, so only its owner may read it.
         DirBuilder::new().recursive(true).mode(0o700).create(&path).map_err(output_error(&path))?;
         let lock = File::create_new(&marker).map_err(output_error(&marker))?;
         lock.try_lock().map_err(|_| Error::BackupRunning { path: path.clone() })?;
@@ -67,7 +68,7 @@ impl BackupDirectory {
         Ok(())
     }
 
-    /// Writes how to create the databases and their tables.
+    /// Writes the CREATE statements of the databases and tables.
     pub(super) async fn write_definitions(
         &mut self,
         reader: &mut SnapshotReader,
@@ -88,7 +89,8 @@ impl BackupDirectory {
         Ok(())
     }
 
-    /// Writes how to create the views. No rows depend on them, so one that cannot be read is skipped with a warning.
+    /// Writes the CREATE statements of the views. Skips an unreadable view with a warning, because no rows depend on
+    /// it.
     pub(super) async fn write_views(
         &mut self,
         reader: &mut SnapshotReader,
@@ -109,7 +111,7 @@ impl BackupDirectory {
         Ok(())
     }
 
-    /// Writes the checksums and the metadata, and gives the directory its name.
+    /// Writes the checksums and the metadata, then renames the directory to its final name.
     pub(super) fn finish(
         self,
         tables: &[BackedUpTable],

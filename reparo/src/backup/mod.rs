@@ -1,8 +1,8 @@
 //! `reparo backup`: writes a consistent copy of a running database into a directory, as Dumpling does.
 //!
-//! - Several connections read the same snapshot, each one table at a time.
-//! - `metadata` has the position at which binlogs continue, and `checksums.json` the rows and files of each table.
-//! - The directory gets its name when everything is complete.
+//! - Several connections read the same snapshot. Each connection reads one table at a time.
+//! - `metadata` records the snapshot's binlog position. `checksums.json` lists each table's row count and files.
+//! - The directory is renamed to its final name only when the backup is complete.
 
 mod directory;
 pub(crate) mod flags;
@@ -36,7 +36,8 @@ const LOG_INTERVAL: Duration = Duration::from_secs(5);
 pub struct BackupSettings {
     /// The running database. It is only read.
     pub live: MySqlDestination,
-    /// The tables. The end of the range is the moment of the backup; none: now.
+    /// Selects the tables. The end of the range is the time of the snapshot. Without an end, the current state is
+    /// backed up.
     pub range: RangeSettings,
     /// Describes the selected tables, for errors.
     pub tables_text: String,
@@ -48,18 +49,18 @@ pub struct BackupSettings {
     pub connections: usize,
 }
 
-/// What a backup has.
+/// The result of a backup.
 #[derive(Clone, Debug, Default)]
 pub struct BackupReport {
     /// The directory.
     pub directory: PathBuf,
-    /// The backup has all transactions up to here. None: the server is not TiDB.
+    /// The backup contains all transactions at or below this commit_ts. None: the server is not TiDB.
     pub position: Option<CommitTs>,
     /// The number of tables.
     pub tables: u64,
-    /// The number of their rows.
+    /// The total number of rows.
     pub rows: u64,
-    /// The size of all files with rows.
+    /// The total size of the data files.
     pub bytes: u64,
     /// Nothing was written.
     pub is_dry_run: bool,
@@ -141,7 +142,7 @@ async fn write_backup(settings: &BackupSettings, clock: &ClockHandle) -> Result<
     Ok(report)
 }
 
-/// Writes the definitions and the rows. `tables` have their sizes in bytes, as the server estimates them.
+/// Writes the definitions and the rows. Each entry of `tables` includes the server's estimate of its size in bytes.
 async fn write_files(
     settings: &BackupSettings,
     directory: &mut BackupDirectory,
@@ -150,7 +151,7 @@ async fn write_files(
     expected_rows: u64,
 ) -> Result<Vec<BackedUpTable>, Error> {
     let position = reader.position();
-    // Also those without tables, because a later binlog may create one there.
+    // Include empty databases, because a later binlog may create a table in one.
     let mut databases = reader.database_names().await.map_err(Error::live_database)?;
     databases.retain(|database| settings.range.tables.needs_database(database));
     directory.write_definitions(&mut reader, &databases, tables.iter().map(|(_, table)| table)).await?;
@@ -163,7 +164,7 @@ async fn write_files(
             tracing::warn!("the sequence {schema}.{sequence} is not in the backup");
         }
     }
-    // The largest tables first, so that all connections are busy until the end.
+    // Start with the largest tables, so that all connections stay busy until the end.
     tables.sort_by_key(|(bytes, _)| std::cmp::Reverse(*bytes));
     let queue = Arc::new(TableQueue {
         directory: directory.path().to_owned(),
@@ -195,7 +196,7 @@ async fn write_files(
 struct TableQueue {
     directory: PathBuf,
     tables: Mutex<VecDeque<TableRef>>,
-    /// The number of rows that are written.
+    /// The number of rows written so far.
     rows: AtomicU64,
 }
 
@@ -257,7 +258,8 @@ async fn read_table(
     while let Some(row) = rows.next_texts().await.map_err(Error::live_database)? {
         files.write_row(&row)?;
         queue.rows.fetch_add(1, Ordering::Relaxed);
-        // If the server is faster than this loop, `next_texts` never waits. Without this, timers and signals would wait for the end of the table.
+        // `next_texts` never yields if the server is faster than this loop. Yield here, or timers and signals would be
+        // delayed until the end of the table.
         tokio::task::consume_budget().await;
     }
     files.finish()

@@ -10,12 +10,12 @@ use sha2::{Digest as _, Sha256};
 
 use crate::error::Error;
 
-/// A statement ends at this length.
+/// Start a new INSERT statement when the current one reaches this size.
 const STATEMENT_BYTES: usize = 1 << 20;
-/// A file ends at this length, before it is compressed.
+/// Start a new file when the current one reaches this uncompressed size.
 const FILE_BYTES: usize = 64 << 20;
 const COMPRESSION_LEVEL: i32 = 3;
-/// Makes the server read the values as they are written.
+/// Session settings that make the server load the values unchanged.
 const HEADER: &str = "/*!40014 SET FOREIGN_KEY_CHECKS=0*/;\n/*!40101 SET NAMES utf8mb4*/;\n/*!40101 SET SQL_MODE='NO_AUTO_VALUE_ON_ZERO'*/;\n\
                       /*!40103 SET TIME_ZONE='+00:00'*/;\n";
 
@@ -63,7 +63,7 @@ struct OpenFile {
 }
 
 impl TableFiles {
-    /// `columns`: the positions of the columns that each row has.
+    /// `columns` lists the offsets of the table columns that the rows contain.
     pub(super) fn new(directory: &Path, table: &TableRef, columns: &[usize]) -> Self {
         let definition = &table.table;
         let columns: Vec<Column> =
@@ -160,13 +160,13 @@ impl OpenFile {
     }
 }
 
-/// Returns the form of a name in the names of files, as Dumpling writes it.
+/// Escapes a database or table name for use in a file name, as Dumpling does.
 pub(super) fn file_name(name: &str) -> String {
     let escape = |(start, c): (usize, char)| match c {
         '\0'..='\x1f' | '%' | '"' | '*' | '.' | '/' | ':' | '<' | '>' | '?' | '\\' | '|' => {
             format!("%{:02X}", u32::from(c))
         }
-        // Otherwise, the file would seem to have a definition.
+        // Escape `-schema`, or a data file could be mistaken for a schema file.
         '-' if name.get(start + 1..start + 7).is_some_and(|word| word.eq_ignore_ascii_case("schema")) => {
             "%2D".to_owned()
         }

@@ -79,7 +79,7 @@ impl<'a> Operand<'a> {
         match self {
             Operand::Number(text) => Some(Cow::Borrowed(text)),
             Operand::Literal(Literal::Number(text)) => Some(Cow::Borrowed(text)),
-            // '5' is the number 5, as in MySQL. A text that is not a number cannot be compared with one.
+            // As in MySQL, '5' converts to the number 5. A non-numeric string cannot be compared with a number.
             Operand::Literal(Literal::Text(text)) => Some(Cow::Borrowed(text.trim())),
             Operand::Text { bytes, .. } => std::str::from_utf8(bytes).ok().map(|t| Cow::Borrowed(t.trim())),
             _ => None,
@@ -161,7 +161,8 @@ fn lowercase(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).to_lowercase()
 }
 
-/// Evaluates LIKE: `%` matches any characters, `_` matches one character, and `\` removes the special meaning of the next one.
+/// Evaluates LIKE. `%` matches any sequence of characters, `_` matches one character, and `\` escapes the next
+/// character.
 pub(super) fn like(operand: &Operand<'_>, pattern: &str) -> Option<bool> {
     let text = if operand.is_null() { return None } else { operand.text()? };
     let text = String::from_utf8_lossy(&text);
@@ -171,9 +172,10 @@ pub(super) fn like(operand: &Operand<'_>, pattern: &str) -> Option<bool> {
     };
     let text: Vec<char> = text.chars().collect();
     let pattern: Vec<char> = pattern.chars().collect();
-    // After a mismatch, go back only to the last `%`, and let it match one more character. So the time is at most the product of both lengths.
+    // On a mismatch, backtrack only to the last `%`, and let it consume one more character. This bounds the time by
+    // O(text length * pattern length).
     let (mut text_index, mut pattern_index) = (0, 0);
-    // Where the pattern continues after the last `%`, and the end of the text that this `%` matches.
+    // `last_percent` holds the pattern index after the last `%`, and the text index where its match ends.
     let mut last_percent: Option<(usize, usize)> = None;
     while text_index < text.len() {
         let is_escaped = pattern.get(pattern_index) == Some(&'\\') && pattern_index + 1 < pattern.len();
@@ -199,7 +201,8 @@ pub(super) fn like(operand: &Operand<'_>, pattern: &str) -> Option<bool> {
 #[derive(Debug, PartialEq, Eq)]
 struct Decimal {
     is_negative: bool,
-    /// The power of ten of the first digit, and the digits without zeros at either end. `None`: the number is zero.
+    /// The decimal exponent of the first significant digit, and the digits without leading or trailing zeros. `None`:
+    /// the number is zero.
     digits: Option<(i64, Vec<u8>)>,
 }
 
@@ -241,7 +244,7 @@ fn parse_decimal(text: &str) -> Option<Decimal> {
     Some(Decimal { is_negative, digits: Some((power, digits.get(first..=last)?.to_vec())) })
 }
 
-/// Reads a date, or a date and time. Returns it as text that sorts by time.
+/// Parses a date with an optional time. Returns a normalized string that sorts chronologically.
 fn parse_time(text: &[u8]) -> Option<String> {
     let text = std::str::from_utf8(text).ok()?.trim().replace('T', " ");
     let (date, clock) = text.split_once(' ').unwrap_or((&text, "00:00:00"));

@@ -2,12 +2,12 @@
 
 use super::compare::Literal;
 
-/// The image of a changed row from which a column is read.
+/// Which row image a column reference reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Image {
     Old,
     New,
-    /// A column without `old.` or `new.`. It is enough if the condition is true for one of the images.
+    /// A column without `old.` or `new.`. The condition matches if it is true for either image.
     Any,
 }
 

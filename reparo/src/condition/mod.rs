@@ -3,10 +3,11 @@
 //! A condition is an SQL expression with columns, literals, `=` `<>` `<` `<=` `>` `>=` `<=>`, `AND` `OR` `NOT`, `IN (…)`, `BETWEEN`, `LIKE`
 //! and `IS NULL`. As in SQL, its result can be true, false or unknown.
 //!
-//! - `old.c` is column `c` before the change, and `new.c` after it. For `c` alone, it is enough if the condition is true before or after the change.
+//! - `old.c` is column `c` before the change, and `new.c` is `c` after the change. With a plain `c`, the condition
+//!   matches if it is true for either image.
 //! - Numbers are compared exactly.
-//! - Times are compared as times, TIMESTAMP in UTC.
-//! - Texts are compared byte for byte, unless the column's collation ends in `_ci`.
+//! - Dates and times are compared chronologically. TIMESTAMP values are in UTC.
+//! - Strings are compared byte for byte, unless the column's collation ends in `_ci`.
 
 mod compare;
 mod expression;
@@ -61,7 +62,7 @@ impl Condition {
         &self.text
     }
 
-    /// Finds the condition's columns in a table.
+    /// Resolves the condition's column names against `table`.
     ///
     /// # Errors
     /// [`ConditionError::NoColumn`].
@@ -174,7 +175,8 @@ impl<'a> Images<'a> {
     }
 }
 
-/// Combines results with AND or OR. `decisive` is the result that decides alone: false for AND, true for OR. `None`: unknown.
+/// Evaluates AND or OR in three-valued logic, where `None` is unknown. `decisive` is the short-circuit value: false for
+/// AND, true for OR.
 fn combine(results: impl Iterator<Item = Option<bool>>, decisive: bool) -> Option<bool> {
     let mut combined = Some(!decisive);
     for result in results {

@@ -8,7 +8,7 @@ use sqlparser::tokenizer::Token;
 use super::compare::Literal;
 use super::expression::{ColumnReference, Image, Node, Operand, Operator};
 
-/// Refuse longer conditions. Parsing them could need too much stack.
+/// Longer conditions are rejected, because parsing them could overflow the stack.
 const MAX_TEXT_BYTES: usize = 16 << 10;
 const MAX_DEPTH: usize = 64;
 

@@ -1,7 +1,7 @@
 //! Finds the tables that existed before a range, and creates them without rows.
 //!
-//! A drill without a full backup restores only the changes of the range. Each changed row is complete in the binlogs, so the rows before are not
-//! needed. But the binlogs contain no CREATE TABLE for older tables.
+//! A drill without a full backup restores only the changes in the range. Binlogs contain full row images, so the
+//! earlier rows are not needed. The tables must exist, though, and the range has no CREATE TABLE for them.
 
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
@@ -18,11 +18,11 @@ use crate::error::Error;
 pub(super) struct BaseTables {
     known: HashSet<TableId>,
     tables: Vec<TableRef>,
-    /// Tables without a key. Without their earlier rows, the changes of these tables cannot be applied.
+    /// Keyless tables. Their changes cannot be applied without the rows from before the range.
     pub(super) keyless: Vec<(String, String)>,
     /// All databases of the range.
     pub(super) databases: BTreeSet<String>,
-    /// The changed rows of the range.
+    /// The number of row changes in the range.
     pub(super) rows: u64,
 }
 
@@ -81,7 +81,7 @@ impl BaseTables {
         }
     }
 
-    /// Creates the tables in the destination, with the new names of their databases.
+    /// Creates the databases and tables in the destination, applying `renames`.
     pub(super) async fn create(
         self,
         destination: &Destination,

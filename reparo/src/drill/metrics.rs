@@ -1,4 +1,4 @@
-//! Writes the result of a drill for Prometheus: a file for the textfile collector of its node exporter.
+//! Writes the result of a drill to a file for the textfile collector of the Prometheus node exporter.
 
 use std::fmt::Write as _;
 use std::fs::{self, File};
@@ -10,7 +10,7 @@ use binlog_types::Ts;
 
 const LAST_SUCCESS: &str = "reparo_drill_last_success_timestamp_seconds";
 
-/// The figures of a drill.
+/// The metrics of one drill.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct DrillMetrics {
     pub(super) is_successful: bool,
@@ -19,14 +19,14 @@ pub(super) struct DrillMetrics {
     pub(super) duration: Duration,
     /// The changed rows that it restored.
     pub(super) rows: u64,
-    /// The newest moment that it restored. 0: none.
+    /// The end of the restored range. 0: nothing was restored.
     pub(super) restored_through: Ts,
 }
 
 impl DrillMetrics {
-    /// Replaces the file. The collector never sees a part of it.
+    /// Replaces the file atomically, so that the collector never reads a partial file.
     pub(super) fn write(&self, path: &Path) -> io::Result<()> {
-        // A failed drill must not hide when the last one succeeded.
+        // If this drill failed, carry over the time of the last success.
         let last_success = match self.is_successful {
             true => Some(seconds(self.ended_at)),
             false => fs::read_to_string(path).ok().and_then(|text| read_last_success(&text)),

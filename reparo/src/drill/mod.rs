@@ -34,7 +34,7 @@ use crate::prove::{ProveReport, ProveSettings};
 use crate::read_events::read_events;
 use crate::restore::settings::{BackupToLoad, DestinationSettings, RestoreSettings};
 
-/// The names of scratch databases start with this, unless `-rename` gives others.
+/// The default name prefix of scratch databases. `-rename` overrides the names.
 const PREFIX: &str = "reparo_drill_";
 
 /// The result of a drill.
@@ -44,7 +44,7 @@ pub struct DrillReport {
     pub comparison: ProveReport,
     /// The changed rows in the range.
     pub rows: u64,
-    /// Tables that were left out, because they have no key, and their earlier rows are not known.
+    /// Keyless tables that were skipped, because their rows from before the range are unknown.
     pub skipped_tables: Vec<String>,
     /// How long it took.
     pub elapsed: Duration,
@@ -64,10 +64,11 @@ impl fmt::Display for DrillReport {
     }
 }
 
-/// Restores into a scratch database, compares it with the binlogs, and deletes it. Writes the metrics, also after an error.
+/// Restores into a scratch database, compares it with the binlogs, and deletes it. Writes the metrics even if the drill
+/// fails.
 ///
 /// # Errors
-/// Any [`Error`] of a restore. Differences are no errors: they are in the report.
+/// Any [`Error`] that a restore can return. Differences are listed in the report, not returned as errors.
 pub async fn drill(
     settings: &DrillSettings,
     shutdown: impl Future<Output = ()>,
@@ -75,7 +76,7 @@ pub async fn drill(
     Box::pin(drill_with_log(settings, shutdown, &mut ActionLog::new(None))).await
 }
 
-/// Like [`drill`], and also notes in `log` when it begins to change the server.
+/// Like [`drill`], but adds an entry to `log` before restoring into the server.
 pub(crate) async fn drill_with_log(
     settings: &DrillSettings,
     shutdown: impl Future<Output = ()>,
@@ -121,7 +122,7 @@ async fn run(
     };
     Box::pin(read_events(checked_range.range, &mut reader, "reading", shutdown.as_mut(), each)).await?;
     drop(reader);
-    // The restore and the comparison must read the same range, also if new binlogs arrive meanwhile.
+    // Pin the end, so that the restore and the comparison read the same range even if new binlogs arrive.
     range.bounds.through = Some(checked_range.range.through);
     range.bounds.notes.clear();
     let rows = base.rows;
@@ -156,7 +157,7 @@ async fn run(
             let scratch = Scratch::reserve(server, &names).await?;
             log.begin(checked_range.range).await;
             let result = Box::pin(rehearse(settings, range, base, server.clone(), shutdown)).await;
-            // Return the error of the rehearsal, if there are two.
+            // If both the rehearsal and the cleanup fail, return the rehearsal's error.
             let removed = scratch.remove().await;
             let report = result?;
             removed?;
@@ -166,7 +167,8 @@ async fn run(
     Ok(DrillReport { comparison, rows, skipped_tables, elapsed: Duration::ZERO })
 }
 
-/// Opens the range, and waits until it is complete. Without a start, it is the last hours, or everything if the pumps are younger.
+/// Opens the range, and waits until it is complete. If the user gave no start, the range covers the last
+/// `settings.length`. If the pumps started later than that, the range starts where their binlogs begin.
 async fn open_range(settings: &DrillSettings, range: &mut RangeSettings) -> Result<CheckedRange, Error> {
     let Some(length) = settings.length else { return Ok(CheckedRange::open(range).await?) };
     let start = settings.now.physical().saturating_sub(length.as_millis() as u64);
@@ -221,7 +223,8 @@ async fn rehearse(
     Box::pin(crate::prove(&comparison, shutdown)).await
 }
 
-/// Refuses TiDB without a full backup: it gets DDL as text, and the text of older tables is in no binlog.
+/// Fails if the destination is TiDB. The sink sends TiDB the original DDL text. Without a full backup, there is no such
+/// text for tables created before the range.
 async fn refuse_tidb(destination: &Destination) -> Result<(), Error> {
     let sink_error = |source| Error::Sink { position: CommitTs::ZERO, source };
     let session = Session::open(destination).await.map_err(sink_error)?;

@@ -1,6 +1,7 @@
 //! The scratch databases of a drill on a server.
 //!
-//! Their names are saved before they are created. So the next drill drops them if this one is killed, and no drill ever drops another database.
+//! A drill saves the names of its databases before it creates them. If the drill is killed, the next drill drops
+//! exactly the saved databases.
 
 use binlog_sink::{Destination, Session};
 
@@ -9,7 +10,7 @@ use crate::restore::table::{DRILL_TABLE, LOAD_TABLES, RestoreTable, SCHEMA};
 
 /// The lock that a drill holds on its server.
 const LOCK: &str = "tidb_binlog_reparo_drill";
-/// Let the server close the connection after this many idle seconds. It is idle while the restore runs.
+/// The session's idle timeout in seconds (one year). The session is idle for the whole restore.
 const WAIT_TIMEOUT: u32 = 31_536_000;
 
 #[derive(Debug)]
@@ -23,10 +24,10 @@ fn drill_error(source: binlog_sink::Error) -> Error {
 }
 
 impl Scratch {
-    /// Reserves databases of these names, which must not exist. Drops those that an interrupted drill has left.
+    /// Reserves `names` for scratch databases. First drops the leftovers of an interrupted drill.
     ///
     /// # Errors
-    /// [`Error::Config`] if a database exists, or the server remembers a restore that is not a drill.
+    /// [`Error::Config`] if one of the databases exists, or if the server holds the state of a real restore.
     pub(super) async fn reserve(destination: &Destination, names: &[String]) -> Result<Self, Error> {
         let session = Session::open(destination).await.map_err(drill_error)?;
         let mut scratch = Scratch { session, destination: destination.clone() };
@@ -71,7 +72,7 @@ impl Scratch {
         }
     }
 
-    /// Drops the databases of this drill, and the progress of its restore.
+    /// Drops the scratch databases, and deletes the saved restore progress.
     pub(super) async fn remove(mut self) -> Result<(), Error> {
         self.drop_databases().await?;
         self.session.close().await;

@@ -8,7 +8,7 @@ use tempfile::TempDir;
 
 const DIRECTORY_PREFIX: &str = "reparo-drill-";
 
-/// A directory for the file. It is deleted with this value, and locked until then.
+/// The temporary directory that holds the SQLite file. It stays locked while this value lives, and is deleted on drop.
 #[derive(Debug)]
 pub(super) struct ScratchFile {
     directory: TempDir,
@@ -16,7 +16,7 @@ pub(super) struct ScratchFile {
 }
 
 impl ScratchFile {
-    /// Creates the directory in `temp_dir`. Deletes those that killed drills have left there.
+    /// Creates the directory in `temp_dir`. First deletes the directories left by killed drills.
     pub(super) fn create(temp_dir: &Path) -> io::Result<Self> {
         for entry in fs::read_dir(temp_dir)?.flatten() {
             let is_drill = entry.file_name().to_string_lossy().starts_with(DIRECTORY_PREFIX);

@@ -22,7 +22,7 @@ const DEFAULT_LENGTH: &str = "3h";
 pub struct DrillSettings {
     /// The binlogs.
     pub range: RangeSettings,
-    /// The length of the range, if it has no start.
+    /// How far back the range reaches. `None` if the user gave a start.
     pub length: Option<Duration>,
     /// The full backup to load first.
     pub backup: Option<BackupToLoad>,

@@ -12,14 +12,14 @@ use super::table::{RowState, SampledRow, SampledTable};
 use crate::row_text::key_text;
 
 const ROWS_PER_QUERY: usize = 16;
-/// The same for a keyless table. Each query reads the whole table there, so fewer queries are faster.
+/// Rows per query for a keyless table. Each query is a full table scan, so fewer queries are faster.
 const KEYLESS_ROWS_PER_QUERY: usize = MIN_ROWS;
 const MAX_DIFFERENCES: usize = 3;
-/// How long the comparison may go on after the first [`MIN_ROWS`] rows of each table.
+/// The time limit for comparing further rows. The first [`MIN_ROWS`] rows of each table are always compared.
 const TIME_LIMIT: Duration = Duration::from_secs(30);
 
-/// Describes rows of the destination with values that they never have in the range. `continues_restore`: the destination should hold exactly what
-/// the last restore left there.
+/// Describes destination rows that match none of their states in the range. If `continues_restore` is set, the
+/// destination is expected to hold the result of the previous restore.
 pub(super) async fn find_differences(
     session: &mut Session,
     sample: &Sample,
@@ -99,7 +99,8 @@ async fn compare_keyed(
     Ok(())
 }
 
-/// Whether the destination has each row in one of its states, or lacks it where that is possible. The server compares the values.
+/// Whether every row in the destination matches one of its known states. A row may be missing only if `may_be_absent`
+/// is set. The server compares the values.
 async fn have_known_states(
     session: &mut Session,
     table: &SampledTable,
@@ -112,7 +113,7 @@ async fn have_known_states(
         required.filter_map(|row| row.states.first()).map(|state| &state.values).collect();
     let existing = session.count_by_key(definition, &keys).await?;
     if existing > 0 {
-        // Usually, the destination has the rows as they were before the range. This is faster to check than all their states.
+        // Fast path: the rows usually still have their states from before the range, so check those first.
         let first_states = rows.iter().filter_map(|row| row.states.first());
         let patterns: Vec<RowPattern<'_>> = first_states.map(RowState::pattern).collect();
         if session.count_matching(definition, &patterns).await? != existing {
@@ -134,8 +135,9 @@ async fn have_known_states(
 /// Compares the rows of a keyless table by counting their copies.
 ///
 /// - Copies that the range deletes must exist.
-/// - Rows that the range inserts may exist, because the table allows equal rows. But if the range only inserts rows, and at least half of them exist,
-///   then they come from an earlier restore, or the destination is live. In a table that the range creates, none of them may exist.
+/// - Rows that the range inserts may already exist, because the table allows duplicates. We still report them if the
+///   range only inserts and at least half of the rows exist. That indicates an earlier restore or a live destination.
+///   If the range creates the table, we report any such row.
 async fn compare_keyless(
     session: &mut Session,
     table: &SampledTable,

@@ -1,8 +1,8 @@
 //! Keeps a restore from overwriting live data.
 //!
-//! Before the first write, reparo reads the whole range and compares its rows with the destination. A row of the destination should have values
-//! that it also had at some moment of the range, as after restoring a backup. If it has other values, somebody has changed it since, and the
-//! restore would overwrite that change.
+//! Before the first write, reparo reads the whole range and compares a sample of its rows with the destination. Each
+//! destination row should match a state that the row had at some point in the range. That holds, for example, after a
+//! backup is loaded. Any other value means that somebody changed the row, and the restore would overwrite that change.
 
 mod compare;
 mod sample;
@@ -30,7 +30,7 @@ pub(crate) struct LiveDataCheck {
     destination: Destination,
     start: CommitTs,
     renames: Renames,
-    /// The destination's tables that the filter selects, as [`lowercase_name`] writes them.
+    /// The selected tables that exist in the destination, formatted by [`lowercase_name`].
     existing_tables: BTreeSet<String>,
     is_source: bool,
     /// The user allows the restore to overwrite rows of the destination.
@@ -39,14 +39,14 @@ pub(crate) struct LiveDataCheck {
     loaded_tables: BTreeSet<String>,
     /// The restore starts where the last one into this destination ended.
     continues_restore: bool,
-    /// Databases of the range that keep their names. Only filled if the destination is the source.
+    /// Databases in the range that `-rename` does not cover. Only tracked if the destination is the source cluster.
     unrenamed_databases: BTreeSet<String>,
     sample: Sample,
 }
 
 impl LiveDataCheck {
-    /// Reads which tables the destination has. None: no check is needed, because the restore cannot overwrite anything, or the user allows it. As in
-    /// the Go version of TiDB Binlog, nothing is checked when binlog files are restored.
+    /// Lists the destination's tables. Returns `None` if no check is needed: the restore cannot overwrite anything, or
+    /// the user allows overwriting. As in the original, restores from binlog files are not checked.
     ///
     /// # Errors
     /// [`Error::SourceCluster`] if the destination is the cluster that the binlogs come from, and `-rename` is not given.
@@ -65,7 +65,8 @@ impl LiveDataCheck {
         let tls = &settings.range.cluster.tls;
         let is_source = is_source(&mut session, range.feed.cluster(), tls).await;
         let renames = settings.range.renames.clone();
-        // The filter has the old names of databases, and the destination the new ones.
+        // The filter uses the old database names, but the destination uses the new ones. So with renames, list all user
+        // tables.
         let filter = if renames.is_empty() {
             settings.range.tables.clone()
         } else {

@@ -1,8 +1,8 @@
 //! Collects rows that a range changes, to compare them with the destination.
 //!
-//! The state of a row is what it holds between two changes. The sample has up to [`MAX_STATES`] states, which is enough for all rows of a small range.
-//! Of a larger range, it has the rows whose keys have the smallest hashes. A row that was removed never comes back, so the sample has all changes
-//! of each row in it.
+//! A state is a row's content between two changes. The sample holds up to [`MAX_STATES`] states, enough for every row
+//! of a small range. For a larger range, it keeps the rows with the smallest key hashes. An evicted row is never
+//! readmitted, so the sample has seen every change of the rows it keeps.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -12,12 +12,14 @@ use binlog_types::CommitTs;
 use super::table::{SampledTable, lowercase_name};
 use crate::net_changes::{TableVersion, TableVersions, VersionId};
 
-/// Keep this many states of all tables together. A state takes about as much memory as its row, at most 256 bytes a value.
+/// The limit on states across all tables. A state takes about as much memory as its row, but at most 256 bytes per
+/// value.
 const MAX_STATES: usize = 20_000;
-/// Keep at least this many rows of each table. If somebody has changed one row in twenty, 64 rows contain a changed one 26 times out of 27.
+/// The per-table row limit never drops below this. If 5% of the rows were modified, a sample of 64 contains one with a
+/// probability of 96%.
 pub(super) const MIN_ROWS: usize = 64;
 
-/// Rows of the range with all their states. The destination should have each row in one of them.
+/// Sampled rows with their states. Each row in the destination should match one of its states.
 #[derive(Debug, Default)]
 pub(super) struct Sample {
     /// Tables in the destination, as `db.table` in lower case.
@@ -30,7 +32,7 @@ pub(super) struct Sample {
     /// Tables that the range has replaced or altered. The destination still has the earlier table, so later changes are not compared.
     ignored_tables: BTreeSet<String>,
     versions: TableVersions,
-    /// The table's name, by the table's version. None: its rows are not compared.
+    /// Maps each table version to the table's name, or to `None` if its rows are not compared.
     compared_tables: HashMap<VersionId, Option<String>>,
 }
 
@@ -68,7 +70,7 @@ impl Sample {
         }
     }
 
-    /// Adds the table to the sample if its rows are to be compared. Returns its name then.
+    /// Adds the table to the sample, and returns its name. Returns `None` if its rows are not compared.
     fn start_table(&mut self, table: &TableRef) -> Option<String> {
         let name = lowercase_name(&table.schema, &table.table.name);
         if !self.existing_tables.contains(&name) || self.ignored_tables.contains(&name) {
@@ -111,8 +113,11 @@ impl Sample {
         self.ignored_tables.insert(lowercase_name(&table.schema, &table.table.name));
     }
 
-    /// Handles a table whose columns or key change. If it existed before the range, the sample keeps the rows before this DDL. If the range created
-    /// it, it should not exist in the destination. If it does, it probably has its last definition, so the sample starts again.
+    /// Handles a DDL that may change a table's columns or key.
+    ///
+    /// If the table predates the range, keeps the rows sampled so far, and ignores later changes. If the range created
+    /// the table, discards its sample and starts over. Such a table should not exist in the destination; if it does, it
+    /// probably has its latest definition.
     fn alter_table(&mut self, before: &TableRef, after: &TableRef) {
         let same_key = TableVersion::new(before).same_identity(&TableVersion::new(after));
         if same_key && columns(&before.table) == columns(&after.table) {

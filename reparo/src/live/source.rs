@@ -9,7 +9,7 @@ use binlog_types::{ClusterId, TlsConfig};
 /// Wait this long for the destination's PD to return its cluster id.
 const PD_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Whether the destination is the cluster with this id. None: the destination does not tell its id.
+/// Whether the destination is the cluster `id`. None: the destination's cluster id cannot be determined.
 pub(crate) async fn is_source(session: &mut Session, id: ClusterId, tls: &TlsConfig) -> Option<bool> {
     if !session.is_tidb() {
         return Some(false);

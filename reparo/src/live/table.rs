@@ -11,20 +11,20 @@ use sha2::{Digest as _, Sha256};
 use crate::net_changes::TableVersion;
 use crate::net_changes::codec::copy_value;
 
-/// Returns `db.table` in lower case, to compare names of the range with those of the destination.
+/// Returns `db.table` in lower case, for matching binlog tables with destination tables.
 pub(super) fn lowercase_name(schema: &str, table: &str) -> String {
     sqlite_table_name(schema, table).to_lowercase()
 }
 
-/// Keep this many states of a row: the first ones and the last ones.
+/// The most states kept per row. Beyond that, states are dropped from the middle.
 const MAX_STATES: usize = 8;
-/// Keep only a checksum of longer values, to save memory.
+/// For longer values, only a digest is kept, to save memory.
 const MAX_VALUE_BYTES: usize = 256;
 
 /// What a row holds between two changes.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct RowState {
-    /// None: the value is not compared, or only its digest.
+    /// A value is `None` if it is not compared, or is compared only by its digest.
     pub(super) values: Row,
     digests: Vec<ValueDigest>,
 }
@@ -36,7 +36,7 @@ impl RowState {
         for (index, (value, column)) in row.iter().zip(&version.table.table.columns).enumerate() {
             let compared = match value {
                 Some(value) if is_key(index) => Some(copy_value(value)),
-                // A dump may round floating-point numbers, and write JSON in another way.
+                // Skip floats and JSON, because a dump may round floats and reformat JSON.
                 Some(Value::Float(_) | Value::Double(_) | Value::Json(_)) | None => None,
                 Some(Value::Text(bytes) | Value::Bytes(bytes)) if bytes.len() > MAX_VALUE_BYTES => {
                     state.digests.extend(value_digest(index, column, bytes));
@@ -67,7 +67,7 @@ impl RowState {
     }
 }
 
-/// Returns the digest of a long value. `None`: the destination may store the text as other bytes.
+/// Returns the digest of a long value. Returns `None` if the destination may store the text in another encoding.
 fn value_digest(index: usize, column: &Column, bytes: &[u8]) -> Option<ValueDigest> {
     let has_same_bytes = column.ty.is_bytes()
         || bytes.is_ascii()
@@ -79,16 +79,16 @@ fn value_digest(index: usize, column: &Column, bytes: &[u8]) -> Option<ValueDige
     })
 }
 
-/// A row of the range. In a keyless table: all copies of it.
+/// A row that the range changes. In a keyless table, one entry covers all identical copies.
 #[derive(Debug)]
 pub(super) struct SampledRow {
     /// The states before the first change and after each change. Never empty.
     pub(super) states: Vec<RowState>,
     /// The row did not exist before the range, or a change deletes it.
     pub(super) may_be_absent: bool,
-    /// The number of copies that the range inserts, minus those that it deletes.
+    /// The net number of copies that the range adds: inserts minus deletes.
     pub(super) added_copies: i64,
-    /// The number of copies that must exist before the range, because it deletes them.
+    /// The minimum number of copies that must exist before the range for its deletes to succeed.
     pub(super) required_copies: u64,
     pub(super) first_change: CommitTs,
 }
@@ -107,7 +107,7 @@ impl SampledTable {
         SampledTable { version, created_in_range, rows: BTreeMap::new(), state_count: 0 }
     }
 
-    /// Returns the hash of the row's key, or in a keyless table of all compared values.
+    /// Hashes the row's key. In a keyless table, hashes all compared values.
     fn row_hash(&self, row: &Row) -> u64 {
         let mut hasher = DefaultHasher::new();
         if self.version.key.is_some() {
@@ -127,7 +127,7 @@ impl SampledTable {
         }
     }
 
-    /// Adds a change of a row from `before` to `after`. `None`: the row does not exist then.
+    /// Records a change from `before` to `after`. `before` is `None` for an insert, and `after` for a delete.
     pub(super) fn add_change(
         &mut self,
         commit_ts: CommitTs,
@@ -147,7 +147,8 @@ impl SampledTable {
                 hash,
                 SampledRow {
                     states: Vec::new(),
-                    // If the range created the table and altered it later, the sample lacks the first changes of its rows.
+                    // If the range created the table, an ALTER may have reset the sample and discarded the row's
+                    // insert.
                     may_be_absent: self.created_in_range,
                     added_copies: 0,
                     required_copies: 0,

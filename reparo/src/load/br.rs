@@ -7,7 +7,8 @@ use binlog_sink::Session;
 
 use crate::advice::quoted;
 
-/// Returns the `br restore` command for a backup in `dir`. `selected` are the databases and tables that the user named.
+/// Returns the `br restore` command for the backup in `dir`. `selected` holds the databases and tables that the user
+/// named.
 pub(super) async fn restore_command(dir: &Path, selected: &RequiredNames, session: &mut Session) -> String {
     let sql = "SELECT INSTANCE FROM information_schema.CLUSTER_INFO WHERE TYPE = 'pd'";
     let hosts = match session.fetch_texts(sql).await {

@@ -19,7 +19,7 @@ pub(super) enum Decision {
     Load,
     /// An earlier run was interrupted.
     Resume,
-    /// The tables are there. The text says who loaded them.
+    /// The tables are already loaded. The text explains how we know.
     AlreadyLoaded(&'static str),
 }
 
@@ -44,7 +44,7 @@ impl TableToLoad {
     }
 }
 
-/// Decides whether to load the tables of a backup. `identity` describes the load.
+/// Decides whether to load the tables of a backup. `identity` identifies this load across runs.
 ///
 /// # Errors
 /// [`Error::NotLoaded`] if the destination has only some of the tables, and [`Error::OtherLoad`] if another load was interrupted.
@@ -70,20 +70,20 @@ pub(super) async fn decide(
             (true, _, false) if !has_any && !was_restore_interrupted => {}
             (true, false, false) => return Ok(Decision::Resume),
             (true, true, false) => return Ok(Decision::AlreadyLoaded("an earlier run has loaded them")),
-            // With -restart, only the tables count. But those of an interrupted load are incomplete.
+            // -restart ignores the saved progress. But an interrupted load still blocks if it left incomplete tables.
             (_, false, _) if !settings.restart || has_any => {
                 return Err(Error::OtherLoad { interrupted: last.identity, requested: identity.to_owned() });
             }
             _ => {}
         }
     } else if !settings.restart && was_restore_interrupted {
-        // Its range may have dropped or emptied some of the tables.
+        // The interrupted restore may have dropped or emptied some tables, so do not check them.
         return Ok(Decision::AlreadyLoaded("a restore on top of them was interrupted"));
     }
     compare_tables(tables, &existing, load_table).await
 }
 
-/// Decides by the tables that the destination has.
+/// Decides based on which of the tables exist in the destination, and whether they have rows.
 async fn compare_tables(
     tables: &[TableToLoad],
     existing: &BTreeSet<String>,
@@ -112,7 +112,7 @@ async fn compare_tables(
     })
 }
 
-/// Names the first tables.
+/// Lists the first `MAX_NAMES` tables, and counts the rest.
 fn names(tables: &[&TableToLoad]) -> String {
     let names = tables.iter().take(MAX_NAMES).map(|table| format!("{}.{}", table.name.0, table.name.1));
     let names = names.collect::<Vec<_>>().join(", ");

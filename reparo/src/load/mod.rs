@@ -1,7 +1,8 @@
 //! `reparo restore -full-backup`: loads a full backup, and then restores the binlogs after it.
 //!
-//! Reparo creates the tables, writes the rows over several connections, and counts them. The destination remembers each batch of rows
-//! ([`table`]), so the same command resumes an interrupted load. A backup is only loaded if the destination has none of its tables ([`decision`]).
+//! Reparo creates the tables, writes the rows over several connections, and verifies the row counts. Each committed
+//! batch is recorded in the destination ([`table`]), so rerunning the command resumes an interrupted load. A new load
+//! starts only if the destination has none of the backup's tables ([`decision`]).
 
 mod br;
 mod decision;
@@ -44,7 +45,7 @@ use crate::restore::settings::RestoreSettings;
 use crate::restore::table::RestoreTable;
 use crate::summary::Summary;
 
-/// More threads would not help: one reads and parses faster than most servers write.
+/// More reader threads would not help: a single one parses rows faster than most servers can insert them.
 const MAX_READERS: usize = 4;
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -59,7 +60,7 @@ pub async fn restore_with_backup(
     Box::pin(load_and_restore(settings, shutdown, &mut ActionLog::new(None))).await
 }
 
-/// Like [`restore_with_backup`], and also notes in `log` when it begins to change the destination.
+/// Like [`restore_with_backup`], but adds an entry to `log` before changing the destination.
 pub(crate) async fn load_and_restore(
     settings: &RestoreSettings,
     shutdown: impl Future<Output = ()>,
@@ -76,7 +77,7 @@ pub(crate) async fn load_and_restore(
     settings.loaded_tables = plan.table_names();
     if plan.loads() {
         log.begin(check_range(&settings).await?).await;
-        // The notes about the range were logged now.
+        // `check_range` has logged these notes. Do not log them again.
         settings.range.bounds.notes.clear();
         Box::pin(load(&settings, &plan, destination, shutdown.as_mut())).await?;
         settings.is_newly_loaded = true;
@@ -88,7 +89,7 @@ pub(crate) async fn load_and_restore(
     Ok(summary)
 }
 
-/// Like [`crate::plan`], with the load of the full backup.
+/// Like [`crate::plan`], but also plans the load of the full backup.
 ///
 /// # Errors
 /// As [`crate::plan`].
@@ -112,7 +113,8 @@ pub async fn plan_with_backup(
     Ok(plan)
 }
 
-/// Checks before the load that the binlogs after the backup are complete, and that the destination is not the source.
+/// Checks that the binlogs after the backup are complete, and that the destination is not the source. Runs before the
+/// load.
 async fn check_range(settings: &RestoreSettings) -> Result<Range, Error> {
     let mut range = Box::pin(CheckedRange::open_unchecked(&settings.range)).await?;
     Box::pin(LiveDataCheck::open(settings, &range)).await?;
@@ -131,7 +133,7 @@ async fn load(
     let Some(backup) = &plan.backup else { return Ok(()) };
     let mut lock = RestoreTable::open(destination).await?;
     let mut table = LoadTable::connect(destination).await?;
-    // Another command may have loaded it meanwhile.
+    // Decide again under the lock, because another command may have loaded the backup in the meantime.
     let decision = plan.decide(settings, &mut table).await?;
     if matches!(decision, Decision::Load | Decision::Resume) {
         if decision == Decision::Load {
@@ -170,7 +172,7 @@ async fn load_tables(
     Ok(())
 }
 
-/// Waits for `work`, and keeps the lock meanwhile.
+/// Runs `work`, and keeps the lock alive until `work` ends.
 async fn run_locked(
     mut work: Pin<Box<impl Future<Output = Result<(), Error>>>>,
     lock: &mut RestoreTable,
@@ -211,7 +213,7 @@ async fn load_rows(
     let loaded = table.read_parts().await?;
     let mut columns = Vec::with_capacity(plan.tables.len());
     for (target, definition) in plan.tables.iter().zip(&backup.files.tables) {
-        // Only the header of CSV files needs them.
+        // The column names are only needed to detect the header line of a CSV file.
         let has_csv = definition.files.iter().any(|file| file.is_csv);
         columns.push(if has_csv { table.columns(&target.name).await? } else { Vec::new() });
     }
@@ -250,7 +252,7 @@ async fn load_rows(
     result
 }
 
-/// Returns the destination with the time zone of the backup's TIMESTAMPs. It counts for each new connection.
+/// Returns `destination`, configured so that every new session uses the time zone of the backup's TIMESTAMPs.
 fn with_time_zone(destination: &Destination, time_zone: Option<&str>) -> Destination {
     let mut destination = destination.clone();
     if let (Destination::MySql(server), Some(time_zone)) = (&mut destination, time_zone) {
@@ -259,7 +261,7 @@ fn with_time_zone(destination: &Destination, time_zone: Option<&str>) -> Destina
     destination
 }
 
-/// Counts the rows of each table. Returns the sum.
+/// Verifies each table's row count against the backup. Returns the total number of rows.
 async fn check_rows(plan: &LoadPlan, backup: &SelectedBackup, table: &mut LoadTable) -> Result<u64, Error> {
     let parts = table.read_parts().await?;
     let mut rows_read: BTreeMap<usize, u64> = BTreeMap::new();

@@ -20,19 +20,19 @@ use crate::restore::table::without_backslashes;
 #[derive(Debug)]
 pub(super) struct LoadPlan {
     pub(super) decision: Decision,
-    /// None: the backup is not a directory with tables, so reparo cannot load it.
+    /// None: reparo will not load the backup, because `-loaded` is set or the backup is not a dump directory.
     pub(super) backup: Option<Arc<SelectedBackup>>,
     /// The tables of the backup.
     pub(super) tables: Vec<TableToLoad>,
-    /// Describes the load. The same command gives the same text, so an interrupted load can resume.
+    /// Identifies the load. The same command always yields the same text, so a rerun can resume an interrupted load.
     pub(super) identity: String,
 }
 
 impl LoadPlan {
-    /// Reads the definitions in the backup, and which tables the destination has.
+    /// Reads the backup's definitions and the destination's list of tables, and decides whether to load.
     ///
     /// # Errors
-    /// If the backup cannot be read, or if its tables are neither missing nor loaded.
+    /// If the backup cannot be read, or if it is neither already loaded nor loadable into this destination.
     pub(super) async fn open(
         settings: &RestoreSettings,
         backup: &BackupToLoad,
@@ -90,14 +90,14 @@ impl LoadPlan {
         Ok(plan)
     }
 
-    /// Decides again whether to load the backup.
+    /// Decides whether to load the backup, based on the destination's current state.
     pub(super) async fn decide(
         &self,
         settings: &RestoreSettings,
         load_table: &mut LoadTable,
     ) -> Result<Decision, Error> {
         if self.tables.is_empty() && self.backup.is_none() {
-            // The tables of the backup are not known, so the user has to know whether they are there.
+            // We cannot list this backup's tables, so we trust the user to have loaded them.
             return Ok(Decision::AlreadyLoaded(
                 "reparo cannot load this kind of backup, so you have loaded it",
             ));
@@ -115,7 +115,7 @@ impl LoadPlan {
         self.tables.iter().map(TableToLoad::lowercase_name).collect()
     }
 
-    /// Describes the load for people.
+    /// Returns a human-readable description of the load.
     pub(super) fn description(&self) -> String {
         let Some(backup) = &self.backup else { return self.reason() };
         let files = backup.data_files();

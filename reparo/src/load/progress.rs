@@ -32,7 +32,7 @@ impl LoadProgress {
         LoadProgress { bar, total, start, started_at: now, logged_at: now }
     }
 
-    /// Shows how many bytes of the files are read.
+    /// Updates the progress. `read` is the number of bytes read from the files so far.
     pub(super) fn update(&mut self, read: u64) {
         let elapsed = self.started_at.elapsed().as_secs_f64();
         let rate = read.saturating_sub(self.start) as f64 / elapsed.max(0.001);

@@ -20,7 +20,7 @@ pub(super) enum Part {
     End { file: usize, batches: u64, rows: u64 },
 }
 
-/// The files that are not complete yet, shared by all readers.
+/// The work queue of files that are not fully loaded. All readers share it.
 #[derive(Debug)]
 pub(super) struct FilesToRead {
     pub(super) backup: Arc<SelectedBackup>,
@@ -39,7 +39,7 @@ impl FilesToRead {
         let files = backup.data_files();
         let mut order: Vec<usize> =
             (0..files.len()).filter(|file| !loaded.files.contains_key(file)).collect();
-        // Read the largest files first. Otherwise, one of them may be left alone at the end.
+        // Read the largest files first, so that no large file is still loading after all others are done.
         order.sort_by_key(|file| std::cmp::Reverse(files.get(*file).map(|(_, file)| file.bytes)));
         let complete = loaded.files.keys().filter_map(|file| Some(files.get(*file)?.1.bytes)).sum();
         let bytes_read = Arc::new(AtomicU64::new(complete));
@@ -47,12 +47,12 @@ impl FilesToRead {
         FilesToRead { backup, columns, loaded, order, next: AtomicUsize::new(0), bytes_read }
     }
 
-    /// Reads one file after the other, until none is left or the writers have stopped. Runs on a thread of its own.
+    /// Reads files from the queue until it is empty or the writers stop. Runs on its own thread.
     pub(super) fn read(&self, sender: &Sender<Result<Part, Error>>) {
         while let Some(file) = self.order.get(self.next.fetch_add(1, Ordering::Relaxed)) {
             let result = self.read_file(*file, sender);
             if let Err(error) = result {
-                // If nobody receives it, the load has ended with another error.
+                // The send fails only if the load has already ended.
                 let _ = sender.blocking_send(Err(error));
                 return;
             }

@@ -15,7 +15,7 @@ use crate::error::Error;
 use crate::restore::settings::RestoreSettings;
 use crate::table_mapper::TableMapper;
 
-/// Creates objects in the destination, in the form that this server needs.
+/// Creates schema objects in the destination, adapting the statements to that server.
 pub(super) struct SchemaWriter<'a> {
     settings: &'a RestoreSettings,
     mapper: TableMapper,
@@ -62,7 +62,8 @@ impl<'a> SchemaWriter<'a> {
         Ok(())
     }
 
-    /// Creates views and sequences. If the destination refuses one, it is skipped with a warning, because no rows depend on it.
+    /// Creates views and sequences. Skips an object with a warning if the destination rejects it, because no rows
+    /// depend on it.
     pub(super) async fn create_other_objects(&mut self, backup: &SelectedBackup) -> Result<(), Error> {
         for object in in_order_of_use(&backup.files.other_objects) {
             let name = format!("{}.{}", object.database, object.name);
@@ -80,7 +81,7 @@ impl<'a> SchemaWriter<'a> {
         Ok(())
     }
 
-    /// Runs a CREATE statement, with the new names of databases.
+    /// Runs a CREATE statement, after applying `-rename` to its database names.
     async fn run(&mut self, object: &str, database: &str, statement: String) -> Result<(), Error> {
         let new_name =
             |name: &str| self.settings.range.renames.new_name(name).map(|new_name| new_name.to_string());
@@ -111,7 +112,8 @@ impl<'a> SchemaWriter<'a> {
     }
 }
 
-/// Sorts views so that one that another view uses comes first. A view seems to use another one if its statement contains the name.
+/// Sorts objects so that dependencies come first. As a heuristic, a view depends on every object whose name appears in
+/// its statement.
 fn in_order_of_use(objects: &[OtherObject]) -> Vec<&OtherObject> {
     let names = |object: &OtherObject| tokens(&object.statement).filter_map(|token| token.name()).collect();
     let names: Vec<HashSet<String>> = objects.iter().map(names).collect();
@@ -120,7 +122,7 @@ fn in_order_of_use(objects: &[OtherObject]) -> Vec<&OtherObject> {
     sorted
 }
 
-/// Adds an object after those that it uses.
+/// Appends the object's dependencies to `sorted`, then the object itself.
 fn visit<'a>(
     index: usize,
     objects: &'a [OtherObject],

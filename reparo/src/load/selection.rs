@@ -1,4 +1,4 @@
-//! The tables of a backup that are loaded, and the names that they get.
+//! Selects the tables of a backup to load, and finds the time zone of their TIMESTAMPs.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -18,14 +18,14 @@ const UTC: &str = "+00:00";
 pub(super) struct SelectedBackup {
     pub(super) dir: PathBuf,
     pub(super) files: BackupFiles,
-    /// The time zone of its TIMESTAMPs. None: it has none.
+    /// The time zone of the backup's TIMESTAMP values. None: there are no such values.
     pub(super) time_zone: Option<String>,
     /// Identifies the selected files, by their names and sizes.
     pub(super) digest: String,
 }
 
 impl SelectedBackup {
-    /// Reads the definitions of a backup. `time_zone` is the one that the user gave.
+    /// Reads the definitions of a backup. `time_zone` is the value of `-backup-time-zone`.
     ///
     /// # Errors
     /// [`Error::Backup`], and [`Error::UnknownTimeZone`] if the backup has TIMESTAMPs and does not name their zone.
@@ -46,7 +46,7 @@ impl SelectedBackup {
         Ok(SelectedBackup { dir: dir.to_owned(), files, time_zone, digest: digest_text })
     }
 
-    /// All files with rows, each with the index of its table. Their order is always the same.
+    /// Returns all data files, each with the index of its table. The order is stable across runs.
     pub(super) fn data_files(&self) -> Vec<(usize, &DataFile)> {
         let tables = self.files.tables.iter().enumerate();
         tables.flat_map(|(index, table)| table.files.iter().map(move |file| (index, file))).collect()

@@ -1,6 +1,7 @@
-//! The tables in the destination that remember how much of a backup is loaded.
+//! The progress tables in the destination, which record how much of a backup is loaded.
 //!
-//! Each batch of rows is committed together with its number here. So after a crash, no row is missing or loaded twice.
+//! Each batch of rows is committed in one transaction with its progress entry. A crash therefore neither loses nor
+//! duplicates rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,24 +15,24 @@ const STATE: &str = LOAD_TABLES[0];
 const FILES: &str = LOAD_TABLES[1];
 const BATCHES: &str = LOAD_TABLES[2];
 
-/// What the destination remembers about the last load.
+/// The saved state of the last load.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct LoadRow {
-    /// Describes the backup and the selected tables. Only a command with the same text resumes the load.
+    /// Identifies the backup and the selected tables. Only a command with the same identity resumes the load.
     pub(super) identity: String,
     pub(super) is_complete: bool,
 }
 
-/// The batches of files that are loaded.
+/// The files and batches that are already loaded.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LoadedParts {
-    /// The number of rows, by the number of the file. These files are complete.
+    /// The row count of each fully loaded file, keyed by file number.
     pub(super) files: BTreeMap<usize, u64>,
-    /// The number of rows, by the numbers of the file and of the batch.
+    /// The row count of each committed batch, keyed by file number and batch number.
     pub(super) batches: BTreeMap<usize, BTreeMap<u64, u64>>,
 }
 
-/// A connection for these tables.
+/// A connection for reading and writing the progress tables.
 #[derive(Debug)]
 pub(super) struct LoadTable {
     pub(super) session: Session,
@@ -42,7 +43,7 @@ fn table_error(source: binlog_sink::Error) -> Error {
 }
 
 impl LoadTable {
-    /// Connects. Creates and locks nothing.
+    /// Connects, without creating tables or taking locks.
     pub(super) async fn connect(destination: &Destination) -> Result<Self, Error> {
         Ok(LoadTable { session: Session::open(destination).await.map_err(table_error)? })
     }
@@ -66,12 +67,12 @@ impl LoadTable {
             [Some(identity), complete] => {
                 LoadRow { identity: identity.clone(), is_complete: complete.as_deref() == Some("1") }
             }
-            // It cannot be the load of any command, so a human has to decide.
+            // A malformed row gets an identity that matches no command, so the user must decide what to do.
             _ => LoadRow { identity: format!("{row:?}"), is_complete: false },
         }))
     }
 
-    /// Saves that a load starts. Deletes the progress of earlier ones.
+    /// Records the start of a load. Deletes the progress of earlier loads.
     pub(super) async fn save_start(&mut self, identity: &str) -> Result<(), Error> {
         self.delete().await?;
         let (state, files, batches) = (self.name(STATE), self.name(FILES), self.name(BATCHES));
@@ -90,20 +91,21 @@ impl LoadTable {
         self.execute(&format!("REPLACE INTO {state} VALUES (1, '{}', 0)", identity.replace('\'', "''"))).await
     }
 
-    /// Saves that the backup is loaded. The restore that follows may be interrupted, and must not load it again.
+    /// Marks the load as complete, so that resuming the subsequent restore does not load the backup again.
     pub(super) async fn save_end(&mut self) -> Result<(), Error> {
         let sql = format!("UPDATE {} SET complete = 1", self.name(STATE));
         self.execute(&sql).await
     }
 
-    /// Deletes the progress after the restore on top of the backup. The next restore decides by the tables that exist.
+    /// Deletes the load's progress once the subsequent restore has finished. Later runs decide based on which tables
+    /// exist.
     pub(super) async fn forget(&mut self) -> Result<(), Error> {
         let has_state = self.session.has_table(SCHEMA, STATE).await.map_err(table_error)?;
         if has_state { self.delete().await } else { Ok(()) }
     }
 
     async fn delete(&mut self) -> Result<(), Error> {
-        // The state goes first. Without it, nobody reads the others.
+        // The state table is dropped first. Without it, the other tables are ignored.
         for table in LOAD_TABLES {
             let sql = format!("DROP TABLE IF EXISTS {}", self.name(table));
             self.execute(&sql).await?;
@@ -183,7 +185,7 @@ impl LoadTable {
     }
 }
 
-/// Returns the statement that saves a batch in the transaction of its rows.
+/// Returns the statement that records a batch. Run it in the same transaction as the batch's rows.
 pub(super) fn save_batch_sql(session: &Session, file: usize, batch: u64, rows: u64) -> String {
     format!("INSERT INTO {} VALUES ({file}, {batch}, {rows})", session.quoted_table_name(SCHEMA, BATCHES))
 }
@@ -194,7 +196,7 @@ pub(super) fn find_batch_sql(session: &Session, file: usize, batch: u64) -> Stri
     format!("SELECT COUNT(*) FROM {table} WHERE file = {file} AND batch = {batch}")
 }
 
-/// Returns the statement that saves that a file is complete.
+/// Returns the statement that marks a file as fully loaded.
 pub(super) fn save_file_sql(session: &Session, file: usize, rows: u64) -> String {
     format!("REPLACE INTO {} VALUES ({file}, {rows})", session.quoted_table_name(SCHEMA, FILES))
 }

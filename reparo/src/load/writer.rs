@@ -1,6 +1,7 @@
 //! Writes batches of rows to the destination, over several connections.
 //!
-//! A batch and its number are one transaction. So if the connection is lost during a COMMIT, the number tells whether the rows are there.
+//! Each batch is committed together with a progress entry. If the connection is lost during COMMIT, that entry shows
+//! whether the batch committed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +17,8 @@ use super::reader::Part;
 use super::table::{LoadedParts, find_batch_sql, save_batch_sql, save_file_sql};
 use crate::error::Error;
 
-/// Try a batch this often, for example after a deadlock. Each attempt also waits minutes for a server that is down.
+/// The most attempts per batch, for example after deadlocks. A single attempt may wait several minutes if the server is
+/// down.
 const MAX_ATTEMPTS: u32 = 20;
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
@@ -27,7 +29,7 @@ pub(super) struct CommittedFiles(Mutex<BTreeMap<usize, CommittedFile>>);
 #[derive(Clone, Copy, Debug, Default)]
 struct CommittedFile {
     batches: u64,
-    /// The number of all batches and rows. None: the file is still being read.
+    /// The file's total batch count and row count. None: the file is still being read.
     total: Option<(u64, u64)>,
 }
 
@@ -40,7 +42,7 @@ impl CommittedFiles {
         CommittedFiles(Mutex::new(files.collect()))
     }
 
-    /// Changes the state of a file. Returns its rows if the file is complete now.
+    /// Applies `change` to the file's state. Returns the file's row count if all of its batches are now committed.
     fn update(&self, file: usize, change: impl FnOnce(&mut CommittedFile)) -> Option<u64> {
         let mut files = self.0.lock();
         let state = files.entry(file).or_default();
@@ -104,10 +106,10 @@ impl BatchWriter {
         let mut attempts = 0;
         while let Err(error) = self.try_write(&insert, &save_batch).await {
             attempts += 1;
-            // An error here does no harm: if the connection is lost, the server rolls back.
+            // Ignore a failed ROLLBACK: if the connection is lost, the server rolls back anyway.
             let _ = self.session.execute("ROLLBACK").await;
-            // If the connection was lost during a COMMIT, the server may have committed the batch. It may also do so during the next attempt,
-            // which then fails because the number exists.
+            // If the connection was lost during COMMIT, the batch may have committed. That commit may even complete
+            // during our next attempt, which then fails on the duplicate progress entry.
             let query = find_batch_sql(&self.session, file, number);
             match self.session.fetch_number(&query).await {
                 Ok(0) if error.is_retryable() && attempts < MAX_ATTEMPTS => {}
@@ -120,7 +122,8 @@ impl BatchWriter {
         Ok(())
     }
 
-    /// Writes a batch and its number. Stops at the first error, because a new connection would not be in the transaction.
+    /// Writes a batch and its progress entry in one transaction. Does not retry single statements, because a reconnect
+    /// would lose the transaction.
     async fn try_write(&mut self, insert: &str, save_batch: &str) -> Result<(), SinkError> {
         for sql in ["START TRANSACTION", save_batch, insert, "COMMIT"] {
             self.session.execute(sql).await?;

@@ -15,7 +15,7 @@ pub(crate) fn put_row(out: &mut Vec<u8>, row: &Row) {
     }
 }
 
-/// Appends a value. Equal values, and only those, have equal bytes.
+/// Appends the encoding of a value. Two encodings are equal if and only if the values are identical.
 pub(crate) fn put_value(out: &mut Vec<u8>, value: &Value) {
     let mut put_number = |tag: u8, bits: u64| {
         out.put_u8(tag);
@@ -143,7 +143,8 @@ pub(super) fn copy_row(row: &Row) -> Row {
     row.iter().map(|value| value.as_ref().map(copy_value)).collect()
 }
 
-/// Copies a value. Values of the stream are slices of a whole transaction, which would otherwise stay in memory.
+/// Deep-copies a value. A value from the stream is a slice of its transaction's buffer, and would keep that whole
+/// buffer in memory.
 pub(crate) fn copy_value(value: &Value) -> Value {
     let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
     match value {

@@ -1,8 +1,9 @@
 //! Net changes: the first and the last image of each row in a range, within a memory limit.
 //!
-//! The table and the key identify a row. A change of the key counts as the deletion of one row and the insertion of another. In a keyless table, all
-//! values together identify a row, and its copies are counted. If the net changes need too much memory, they are written to temporary files, by the
-//! hash of the key, and later combined one file at a time.
+//! The table and the key identify a row. A change of the key counts as the deletion of one row and the insertion of
+//! another. In a keyless table, all values together identify a row, and its copies are counted. Net changes that exceed
+//! the memory limit spill to temporary files, partitioned by the hash of the key. They are later merged one file at a
+//! time.
 
 pub(crate) mod codec;
 mod net;
@@ -22,7 +23,7 @@ pub(crate) use versions::{TableVersion, TableVersions};
 
 use crate::error::Error;
 
-/// How much memory rows may take, and where the rest of them goes.
+/// The memory limit for rows, and the directory for the rows that exceed it.
 #[derive(Clone, Debug)]
 pub struct MemoryLimits {
     /// Above about this many bytes, rows go to temporary files.
@@ -59,8 +60,8 @@ impl NetChangeBuilder {
         }
     }
 
-    /// Adds a change. Call this in the order of the stream. An unselected change is a conflict if a selected change has changed the row before.
-    /// Otherwise it does not count.
+    /// Adds a change. Call this in stream order. An unselected change is a conflict if it follows a selected change of
+    /// the same row. Otherwise it has no effect on the result.
     pub(crate) fn add_change(
         &mut self,
         commit_ts: CommitTs,
@@ -85,7 +86,8 @@ impl NetChangeBuilder {
                     self.add_key_change(deletion)?;
                     return self.add_key_change(insertion);
                 }
-                // In a keyless table, the values are the same, so the number of copies does not change.
+                // In a keyless table, an equal key means that the update changed no value, so there is nothing to
+                // record.
                 if has_key {
                     self.add_key_change(key_change(new_key, Some(before), Some(after)))
                 } else {
@@ -168,7 +170,7 @@ impl NetChangeBuilder {
     }
 }
 
-/// What a change does to one key. A change of the key itself is two of these.
+/// The effect of a change on one key. An update of the key produces two `KeyChange`s: a deletion and an insertion.
 struct KeyChange<'a> {
     key: Vec<u8>,
     /// False: the table is keyless, and `key` has all values of the row.
@@ -192,8 +194,8 @@ pub(crate) struct NetChanges {
 }
 
 impl NetChanges {
-    /// Calls `each` for the net change of every row with a selected change. Rows in memory, or in the same temporary file, are sorted by their last
-    /// selected change, the newest first. Can be called more than once.
+    /// Calls `each` for the net change of every row with a selected change. Rows in memory, or in the same temporary
+    /// file, are sorted by their last selected change, the newest first. Can be called more than once.
     pub(crate) fn for_each(
         &mut self,
         mut each: impl FnMut(&TableVersions, &NetChange) -> Result<(), Error>,

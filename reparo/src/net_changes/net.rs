@@ -13,7 +13,7 @@ pub(crate) type VersionId = u32;
 /// Net changes by the keys of their rows.
 pub(super) type NetChangeMap = HashMap<Box<[u8]>, NetChange>;
 
-/// A row under the table version that it was written for.
+/// A row, with the table version that it was written under.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Image {
     pub(crate) version: VersionId,
@@ -41,12 +41,14 @@ impl UnselectedChanges {
     }
 }
 
-/// The net change of the row with one key. In a keyless table, the key is the row itself, and its copies are counted.
+/// The net change of one row, identified by its key. In a keyless table, the whole row is the key, and its copies are
+/// counted.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct NetChange {
     /// The row before the first selected change. `None`: it did not exist.
     pub(crate) before: Option<Image>,
-    /// The row after the last change, selected or not. `None`: it does not exist. In a keyless table: the row whose copies are counted.
+    /// The row after the last change, selected or not. `None`: it does not exist. In a keyless table: the row whose
+    /// copies are counted.
     pub(crate) after: Option<Image>,
     /// The number of selected changes. 0: none so far, but a temporary file may have earlier ones of the same row.
     pub(crate) selected_count: u64,
@@ -88,10 +90,11 @@ impl NetChange {
         net
     }
 
-    /// Adds the net change of later changes of the same row.
+    /// Merges in `later`, which covers subsequent changes of the same row.
     pub(crate) fn append(&mut self, later: NetChange) {
         if self.selected_count == 0 {
-            // Keep the unselected changes. If a temporary file has an earlier selected change of this row, they are conflicts.
+            // Keep the unselected changes. If a temporary file has an earlier selected change of this row, they are
+            // conflicts.
             let mut earlier_unselected = self.earlier_unselected;
             earlier_unselected.add(&later.earlier_unselected);
             *self = NetChange { earlier_unselected, ..later };

@@ -15,7 +15,8 @@ use crate::error::Error;
 /// The number of files. The rows of one file must fit into memory at once.
 const FILE_COUNT: usize = 64;
 
-/// Temporary files without names. The system deletes them when the program ends, even after a crash. All net changes of a row are in the same file.
+/// Temporary files without names. The system deletes them when the program ends, even after a crash. All net changes of
+/// a row are in the same file.
 #[derive(Debug)]
 pub(super) struct TemporaryFiles {
     directory: PathBuf,
@@ -41,7 +42,7 @@ impl TemporaryFiles {
         move |source| Error::TemporaryFile { directory: directory.clone(), source }
     }
 
-    /// Appends the net change of a row. Later net changes of the same row must be written later.
+    /// Appends the net change of a row. The net changes of each row must be written in stream order.
     pub(super) fn write(&mut self, key: &[u8], net: &NetChange) -> Result<(), Error> {
         let mut hasher = DefaultHasher::new();
         key.hash(&mut hasher);

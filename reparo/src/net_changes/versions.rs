@@ -83,7 +83,7 @@ impl TableVersion {
 #[derive(Debug, Default)]
 pub(crate) struct TableVersions {
     list: Vec<TableVersion>,
-    /// The index of the version that was added last, because the next change often has the same.
+    /// The index of the most recently used version. Cached, because consecutive changes often have the same version.
     last_index: usize,
 }
 

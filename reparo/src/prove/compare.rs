@@ -84,14 +84,14 @@ struct SentRows {
     tables: FollowedTables,
     /// The number of rows that cannot be compared, by reason.
     uncompared_rows: BTreeMap<String, u64>,
-    /// The tables of these rows.
+    /// The tables that have rows which cannot be compared.
     incomplete_tables: HashSet<TableId>,
     /// How many rows a table should have, if its rows can only be counted.
     expected_totals: HashMap<TableId, i64>,
 }
 
-/// Sends the rows to the comparison. The rows of a chunk are all of one table, and all should exist or all not. Call this on its own thread,
-/// because it may read temporary files.
+/// Sends the expected rows to `sender` in chunks. The rows of a chunk belong to one table, and either all or none of
+/// them should exist. Call this on a blocking thread, because it may read temporary files.
 fn send_rows(expected: ExpectedContents, sender: &mpsc::Sender<Vec<ExpectedRow>>) -> Result<SentRows, Error> {
     let ExpectedContents {
         net_changes,
@@ -139,7 +139,8 @@ fn send_rows(expected: ExpectedContents, sender: &mpsc::Sender<Vec<ExpectedRow>>
             ));
         }
         if altered_keyless_tables.contains(&id) {
-            // The range may insert a row under one version of the table and delete it under another. So count all copies under the last version.
+            // The range may insert a row under one version of the table and delete it under another. So count all
+            // copies under the last version.
             return match tables.convert_image(versions, image, true) {
                 Ok(row) => altered_keyless_rows.add_copies(&table, &row, net.added_copies),
                 Err(reason) => leave_out(reason),
@@ -181,7 +182,7 @@ struct Comparison<'a> {
     session: &'a mut Session,
     /// The results, by `db.table`.
     tables: BTreeMap<String, TableComparison>,
-    /// Whether a table exists, as far as this was checked.
+    /// The cached results of `check_existence`.
     existing_tables: HashMap<TableName, bool>,
     differences: Vec<String>,
 }
@@ -197,7 +198,7 @@ impl Comparison<'_> {
         }
     }
 
-    /// Returns whether a table exists. Adds a difference if this is not as it should be.
+    /// Returns whether a table exists. Records a difference if the answer is not `should_exist`.
     async fn check_existence(&mut self, name: &TableName, should_exist: bool) -> Result<bool, SinkError> {
         if let Some(known) = self.existing_tables.get(name) {
             return Ok(*known);
@@ -237,7 +238,8 @@ impl Comparison<'_> {
         Ok(())
     }
 
-    /// Counts all rows of a table. `expected_total` is the number that it should have. None: as many as the compared rows.
+    /// Counts all rows of a table. `expected_total` is the expected count. If it is `None`, expects the number of
+    /// compared rows that should exist.
     async fn count_rows(&mut self, table: &TableRef, expected_total: Option<u64>) -> Result<(), SinkError> {
         let name = (table.schema.to_string(), table.table.name.clone());
         if !self.check_existence(&name, true).await? {

@@ -1,4 +1,5 @@
-//! Maps rows of binlog files to the tables that the destination has now. The files do not contain keys, so the keys come from the destination.
+//! Maps rows of binlog files to the tables that the destination has now. The files do not contain keys, so the keys
+//! come from the destination.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -11,10 +12,10 @@ use super::expected::ExpectedContents;
 use super::lineage::{Lineage, TrackedTable};
 use crate::error::Error;
 
-/// Keep at most this many mappings. If there are more, delete all and start again.
+/// The maximum number of cached mappings. A full cache is cleared.
 const MAX_MAPPINGS: usize = 4096;
 
-/// Adds an event of the first pass over the files, which finds out what becomes of each table.
+/// Adds an event during the first pass over the files. That pass tracks each table through renames and drops.
 pub(super) fn add_to_lineage(lineage: &mut Lineage, event: &Event) {
     match event {
         Event::Ddl(ddl) => lineage.add_ddl(ddl),
@@ -40,23 +41,24 @@ pub(super) struct FileMapper {
     final_lineage: Lineage,
     /// The tables at the position of the second pass.
     current_lineage: Lineage,
-    /// The destination's tables, by their number in `final_lineage`. None: the destination lacks the table, or the range has dropped it.
+    /// The destination's tables, by their number in `final_lineage`. None: the destination lacks the table, or the
+    /// range has dropped it.
     destination_tables: Vec<Option<DestinationTable>>,
-    /// By the table's number, and the address of its definition in the files.
+    /// Cached column mappings, by table number and the memory address of the table's definition from the files.
     mappings: HashMap<(usize, usize), Mapping>,
 }
 
-/// Finds the values for the destination's table in rows of the files.
+/// Maps the columns of a row from the files to the columns of the destination's table.
 #[derive(Debug)]
 struct Mapping {
-    /// The index in the files' rows, for each column of the destination's table.
+    /// For each column of the destination's table, the index of its value in a row from the files.
     columns: Arc<[Option<usize>]>,
-    /// Keeps the files' definition, so that no other one gets its address.
+    /// Keeps the definition alive, because its address is part of the cache key and must not be reused.
     _definition: Arc<Table>,
 }
 
 impl FileMapper {
-    /// Reads the definitions of all tables that should exist from the destination.
+    /// Asks the destination for the definition of each table that should exist at the end of the range.
     pub(super) async fn open(
         final_lineage: Lineage,
         session: &mut Session,
@@ -186,7 +188,7 @@ impl FileMapper {
     }
 }
 
-/// Returns the index in a row of `commit_ts` for each column of the destination's table.
+/// For each column of the destination's table, returns the index of its value in a row committed at `commit_ts`.
 fn map_columns(
     tracked: &TrackedTable,
     destination_table: &DestinationTable,

@@ -1,4 +1,5 @@
-//! Tells the tables of binlog files apart. The files name tables but have no ids, and another table may get the same name later.
+//! Tracks the identity of tables in binlog files. The files have table names but no ids, and another table may reuse a
+//! name later.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -17,16 +18,17 @@ pub(super) struct TrackedTable {
     pub(super) created_in_range: bool,
     /// It is not a table but a view or a sequence, which has no rows.
     pub(super) is_rowless: bool,
-    /// Up to here, rows were added or deleted without binlogs.
+    /// The commit_ts of the last DDL that added or removed rows without row binlogs. Only later changes can be
+    /// compared.
     pub(super) rows_known_after: CommitTs,
-    /// Names that mean another column since this commit_ts.
+    /// Column names that refer to a different column from the given commit_ts on.
     replaced_columns: Vec<(CommitTs, String)>,
     /// The commit_ts of each change of a key, and whether it was the primary key.
     changed_keys: Vec<(CommitTs, bool)>,
 }
 
 impl TrackedTable {
-    /// Whether the name `column` in a row of `commit_ts` means the same column as at the end of the range.
+    /// Whether the name `column` referred to the same column at `commit_ts` as at the end of the range.
     pub(super) fn keeps_column(&self, column: &str, commit_ts: CommitTs) -> bool {
         !self
             .replaced_columns
@@ -34,7 +36,8 @@ impl TrackedTable {
             .any(|(changed_at, name)| commit_ts < *changed_at && name.eq_ignore_ascii_case(column))
     }
 
-    /// Whether the key that the table has at the end of the range already identified its rows at `commit_ts`. `is_primary`: that key is the primary key.
+    /// Whether the table's final key already identified its rows at `commit_ts`. `is_primary` says whether the final
+    /// key is the primary key.
     pub(super) fn keeps_key(&self, is_primary: bool, commit_ts: CommitTs) -> bool {
         // If the table has a primary key, changes of other keys do not matter.
         !self
@@ -44,13 +47,15 @@ impl TrackedTable {
     }
 }
 
-/// All tables of the files. A table's number is its index in `tables`. Two passes over the same files give the same numbers.
+/// All tables of the files. A table's number is its index in `tables`. Two passes over the same files give the same
+/// numbers.
 #[derive(Debug, Default)]
 pub(super) struct Lineage {
     tables: Vec<TrackedTable>,
     /// The number of each table that exists now, by its name in lower case.
     numbers: HashMap<TableName, usize>,
-    /// Names of dropped and renamed tables, by the same names in lower case. Another table may have such a name now.
+    /// The old names of dropped and renamed tables, keyed by their lowercase form. Another table may have such a name
+    /// now.
     former_names: HashMap<TableName, TableName>,
 }
 
@@ -64,7 +69,8 @@ impl Lineage {
         let name = (schema.to_owned(), table.to_owned());
         match self.numbers.get(&lowercase(&name)) {
             Some(number) => {
-                // Rows have the name as CREATE TABLE wrote it. Other DDL may write it in another case.
+                // Prefer the spelling in row changes, which is that of CREATE TABLE. Other DDLs may use a different
+                // letter case.
                 if let Some(tracked) = self.tables.get_mut(*number) {
                     tracked.name = Some(name);
                 }
@@ -92,7 +98,7 @@ impl Lineage {
         names.filter(|(schema, table)| filter.allows(schema, table)).cloned().collect()
     }
 
-    /// Adds a table, which takes the name from an earlier one. Returns its number.
+    /// Adds a table, and returns its number. An earlier table with the same name counts as dropped.
     fn add(&mut self, name: TableName, tracked: TrackedTable) -> usize {
         self.remove_name(&name);
         let number = self.tables.len();
@@ -101,7 +107,7 @@ impl Lineage {
         number
     }
 
-    /// Takes the name from the table that has it, if there is one.
+    /// Marks the table with this name as dropped, if there is one.
     fn remove_name(&mut self, name: &TableName) {
         if let Some(tracked) =
             self.numbers.remove(&lowercase(name)).and_then(|number| self.tables.get_mut(number))
@@ -199,7 +205,7 @@ impl Lineage {
 
     fn drop_table(&mut self, name: &TableName) {
         let tracked = self.numbers.get(&lowercase(name)).and_then(|number| self.tables.get(*number));
-        // If the files have not mentioned the name before, take it for a table.
+        // If the files have not mentioned the name before, assume that it is a table, not a view or a sequence.
         if !tracked.is_some_and(|tracked| tracked.is_rowless) {
             let written = tracked.and_then(|tracked| tracked.name.clone());
             self.former_names.insert(lowercase(name), written.unwrap_or_else(|| name.clone()));

@@ -2,9 +2,9 @@
 //!
 //! Without a destination, reparo counts the changes of each table, and computes a digest of them.
 //!
-//! With a destination, reparo collects the last image of each row in the range, and lets the server count the rows that match. Tables that the range
-//! dropped must not exist. Rows that the range did not change are only checked in tables that it created, because there all rows are known. The
-//! report says which rows could not be compared.
+//! With a destination, reparo collects the last image of each row in the range, and asks the server to count the
+//! matching rows. Tables that the range dropped must not exist. Extra rows are only detected in tables that the range
+//! created, because only there are all rows known. The report says which rows could not be compared.
 
 mod compare;
 mod digest;
@@ -45,7 +45,7 @@ pub struct ProveSettings {
 /// Reads the range, and compares the destination with it if there is one.
 ///
 /// # Errors
-/// [`Error`] if the range or the destination cannot be read. Differences are no errors: they are in the result.
+/// [`Error`] if the range or the destination cannot be read. Differences are not errors: the report lists them.
 pub async fn prove(
     settings: &ProveSettings,
     shutdown: impl Future<Output = ()>,
@@ -63,7 +63,8 @@ pub async fn prove(
         read_range(&range, shutdown, &mut report, |_| Ok(())).await?;
         return Ok(report);
     };
-    // The reader has applied the filter already. The filter has the old names of databases, and the events have the new ones.
+    // With renames, do not filter again: the filter has the old database names, but the events have the new ones. The
+    // reader has already applied the filter.
     let has_renames = !settings.range.renames.is_empty();
     let filter = if has_renames { TableFilter::default() } else { settings.range.tables.clone() };
     let mut expected = ExpectedContents::new(range.range, filter.clone(), settings.memory.clone());

@@ -15,7 +15,8 @@ pub struct ProveReport {
     pub summary: Summary,
     /// Counts and digests by table, under the name that the table had when its rows changed.
     pub digests: BTreeMap<String, TableDigest>,
-    /// The comparison by table, under the name that the table has at the end of the range. None: no destination was given.
+    /// The comparison by table, under the name that the table has at the end of the range. None: no destination was
+    /// given.
     pub comparisons: Option<BTreeMap<String, TableComparison>>,
     /// The number of dropped and renamed tables. The destination must not have them.
     pub dropped_tables: u64,
@@ -32,7 +33,8 @@ impl ProveReport {
         ProveReport { summary, ..ProveReport::default() }
     }
 
-    /// Whether the destination matches the binlogs. False if no row could be compared. True if no destination was given.
+    /// Whether the destination matches the binlogs. False if no row could be compared. True if no destination was
+    /// given.
     pub fn matches(&self) -> bool {
         self.comparisons.as_ref().is_none_or(|tables| tables.values().all(TableComparison::matches))
             && !self.compared_nothing()
@@ -73,14 +75,14 @@ impl ProveReport {
     }
 }
 
-/// How a table of the destination differs from what the range leaves.
+/// How a table of the destination differs from its expected state at the end of the range.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TableComparison {
     /// Rows that should exist, with the values that they have at the end of the range.
     pub expected_rows: u64,
     /// Rows that should not exist, because the range deleted them.
     pub deleted_rows: u64,
-    /// Rows of both kinds that are not as they should be.
+    /// The number of rows, expected or deleted, whose state in the destination is wrong.
     pub different_rows: u64,
     /// How many rows the whole table should have. None: the binlogs do not tell.
     pub expected_total: Option<u64>,

@@ -24,11 +24,11 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct DatabaseWriter {
     queue: SinkQueue,
-    /// None: each change is applied (`-replay`).
+    /// `None` if changes are applied one by one, for example with `-replay`.
     net_writer: Option<NetWriter>,
     restore_table: RestoreTable,
     resume_point: ResumePoint,
-    /// None: the events are not from binlog files.
+    /// Only set if the events come from binlog files.
     table_mapper: Option<TableMapper>,
     /// An interrupted run may have executed the next DDL already.
     in_doubt: bool,
@@ -81,7 +81,8 @@ impl DatabaseWriter {
         if changed { self.restore_table.write_row(&self.resume_point.row).await } else { Ok(()) }
     }
 
-    /// Saves the commit_ts of the first event. `-until-next-ddl` needs it: if the restore resumes, it must know whether this event is already restored.
+    /// Saves the commit_ts of the first event. `-until-next-ddl` needs it: if the restore resumes, it must know whether
+    /// this event is already restored.
     pub(crate) async fn save_first_event(&mut self, commit_ts: CommitTs) -> Result<(), Error> {
         self.resume_point.row.first_event = Some(commit_ts);
         self.restore_table.write_row(&self.resume_point.row).await
@@ -95,7 +96,8 @@ impl DatabaseWriter {
         self.queue.sink.expect_recovery(tables);
     }
 
-    /// Continues after the start of the range, which was collected before. Call this before [`DatabaseWriter::apply`].
+    /// Takes over the rows that were collected while the destination was checked. Call this before
+    /// [`DatabaseWriter::apply`].
     pub(crate) fn add_range_start(&mut self, range_start: RangeStart) {
         self.keep_rows_of_recovered_tables(range_start.recovered_later);
         self.schema_version = self.schema_version.max(range_start.schema_version);
@@ -143,12 +145,14 @@ impl DatabaseWriter {
         }
     }
 
-    /// Everything at or below it is restored. None: everything that was read is restored in a moment.
+    /// Returns the position up to which everything is restored. `None` without a `NetWriter`: then every batch goes
+    /// straight to the sink, and will be durable shortly.
     pub(crate) fn restored_through(&self) -> Option<CommitTs> {
         self.net_writer.as_ref().map(|_| self.queue.durable_through)
     }
 
-    /// Applies events of binlog files. Their rows are mapped to the destination's tables, and their DDL is executed as text.
+    /// Applies events of binlog files. Their rows are mapped to the destination's tables, and their DDL is executed as
+    /// text.
     async fn apply_file_events(
         &mut self,
         events: Vec<Event>,
@@ -163,7 +167,8 @@ impl DatabaseWriter {
                     rows.push(Event::Transaction(mapper.map_transaction(txn).await?));
                 }
                 Event::Ddl(ddl) => {
-                    // Save the checkpoint right before and after the DDL. Then a crash leaves at most this statement in doubt.
+                    // Save the checkpoint right before and after the DDL. Then a crash leaves at most this statement in
+                    // doubt.
                     let before = ddl.commit_ts.ts().prev().into();
                     self.queue.submit(std::mem::take(&mut rows), EventBatch::default(), before).await?;
                     self.queue.finish_batches().await?;
@@ -200,7 +205,7 @@ impl DatabaseWriter {
         self.restore_table.finish(&row).await
     }
 
-    /// Closes after an error. What is restored stays, and the same command resumes there.
+    /// Closes the writer after an error. Restored data stays, and running the same command again resumes the restore.
     pub(crate) async fn abandon(self) {
         if let Err(error) = self.queue.sink.close().await {
             tracing::warn!(%error, "closing the destination failed as well");

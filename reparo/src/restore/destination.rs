@@ -21,7 +21,7 @@ pub(crate) enum RestoreOutput {
 }
 
 impl RestoreOutput {
-    /// Opens the destination. `database` has the state of a database. None: the destination is text.
+    /// Opens the destination. `database` is the saved restore state, or `None` for text output.
     pub(crate) async fn open(
         settings: &RestoreSettings,
         database: Option<(RestoreState, ResumePoint)>,
@@ -64,14 +64,15 @@ impl RestoreOutput {
         }
     }
 
-    /// Continues after the start of the range, which was collected before.
+    /// Takes over the rows that were collected while the destination was checked.
     pub(crate) fn add_range_start(&mut self, range_start: RangeStart) {
         if let RestoreOutput::Database(database) = self {
             database.add_range_start(range_start);
         }
     }
 
-    /// Writes a batch, for a database in the background. Once it is written, everything at or below `through` is restored.
+    /// Writes a batch. A database writes it in the background. Once it is written, everything at or below `through` is
+    /// restored.
     pub(crate) async fn apply(&mut self, batch: EventBatch, through: CommitTs) -> Result<(), Error> {
         match self {
             RestoreOutput::Text(writer) => writer.write(&batch.events),
@@ -92,7 +93,7 @@ impl RestoreOutput {
         }
     }
 
-    /// Writes the rows of which a database only gets the last image. Call this at the end of the range.
+    /// Writes the collected last images to the database. Call this at the end of the range.
     pub(crate) async fn write_collected_rows(&mut self, position: CommitTs) -> Result<(), Error> {
         match self {
             RestoreOutput::Text(_) => Ok(()),
@@ -100,7 +101,8 @@ impl RestoreOutput {
         }
     }
 
-    /// Returns the position up to which everything is restored, if everything up to `position` was given to the destination.
+    /// Returns the position up to which everything is restored. `position` is the end of the last batch that was passed
+    /// to `apply`.
     pub(crate) fn restored_through(&self, position: CommitTs) -> CommitTs {
         match self {
             RestoreOutput::Text(_) => position,

@@ -1,12 +1,14 @@
 //! Writes the net changes of a range: each row once, in its last image.
 //!
-//! - Rows of tables with a key are collected. They are written before the next DDL of their own table, at the end of the range, and from time to time.
+//! - Rows of tables with a key are collected. They are written before the next DDL of their own table, at the end of
+//!   the range, and from time to time.
 //! - Changes of keyless tables are collected, too. They are written before anything else is.
 //! - DDLs go to the sink in the order of the stream.
 //!
-//! **Invariant:** the position that is saved only moves when nothing is collected. So after a crash, the stream starts where all rows were written,
-//! and all later changes are collected again. What must not be repeated is skipped: DDLs that are done, earlier rows of their tables, and the changes of
-//! keyless tables up to the row progress.
+//! **Invariant:** the checkpoint only advances to a position at which all collected rows were written. After a crash,
+//! the restore reads from the checkpoint and collects all later changes again. It skips whatever must not run twice:
+//! completed DDLs, changes that precede such a DDL on the same table, and changes of keyless tables up to the row
+//! progress.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -57,7 +59,7 @@ impl NetWriter {
         }
     }
 
-    /// Continues after the start of the range. Call this before anything else.
+    /// Takes over the images that were collected while the destination was checked. Call this before adding any events.
     pub(super) fn add_range_start(&mut self, images: LastImages) {
         self.images = images;
     }
@@ -79,7 +81,8 @@ impl NetWriter {
                 Event::Transaction(transaction) => {
                     for step in self.images.add_transaction(transaction)? {
                         match step {
-                            // The next change lacks values. So the sink applies all rows of its submission one by one, and images have no order for that.
+                            // The next change lacks some values, so the sink applies all rows of that submission one by
+                            // one. The images are not in a valid order for that, so submit them separately.
                             Step::Write(images) => {
                                 if images.change_count() > 0 {
                                     self.write_table(queue, *images).await?;

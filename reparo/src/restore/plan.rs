@@ -29,7 +29,7 @@ const ASSUMED_ROWS_PER_SECOND: u64 = 50_000;
 /// What a restore would do.
 #[derive(Clone, Debug, Default)]
 pub struct Plan {
-    /// The range, the sources, the gaps and the counts. Its time is the time that reading took.
+    /// The range, the sources, the gaps and the counts. `elapsed` is how long planning took.
     pub summary: Summary,
     /// The reasons why the restore would be refused. Empty: it would run.
     pub refusals: Vec<String>,
@@ -60,7 +60,8 @@ pub struct TableChanges {
     pub value_bytes: u64,
 }
 
-/// Reads the range and counts its events. Changes nothing. If the restore would be refused, the plan says why, and still counts the binlogs that exist.
+/// Reads the range and counts its events. Changes nothing. If the restore would be refused, the plan says why, and
+/// still counts the binlogs that exist.
 ///
 /// # Errors
 /// [`Error`] if the source or the destination cannot be read.

@@ -8,7 +8,7 @@ use super::last_images::LastImages;
 use crate::counts::Counts;
 use crate::error::Error;
 
-/// The net changes of the start of a range: up to the first DDL, or until they fill the memory.
+/// The net changes of a prefix of the range. The prefix ends before the first DDL, or when the memory is full.
 #[derive(Debug)]
 pub(crate) struct RangeStart {
     pub(super) images: LastImages,
@@ -25,7 +25,7 @@ pub(crate) struct RangeStart {
 }
 
 impl RangeStart {
-    /// The range begins after `after`. `images` are empty.
+    /// `after` is the exclusive start of the range. `images` must be empty.
     pub(super) fn new(images: LastImages, after: CommitTs) -> Self {
         RangeStart {
             images,
@@ -39,11 +39,11 @@ impl RangeStart {
         }
     }
 
-    /// Adds the next batch, unless the start of the range has ended before.
+    /// Adds the next batch. Does nothing once the prefix has ended.
     pub(super) fn add_batch(&mut self, batch: EventBatch) -> Result<(), Error> {
         let has_ddl = batch.events.iter().any(|event| matches!(event, Event::Ddl(_)));
         let must_write = self.images.has_many_keyless_rows() || self.images.is_full();
-        // If possible, do not end in the middle of a transaction, because the restore could not go on there.
+        // Avoid ending in the middle of a transaction, because the restore could not continue from there.
         let fills_memory = self.images.has_files() && !self.has_events_above;
         self.is_finished |= has_ddl || self.is_incomplete || must_write || fills_memory;
         if self.is_finished {

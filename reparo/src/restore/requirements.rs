@@ -1,4 +1,4 @@
-//! Checks for a plan whether a database has the tables and the privileges that a restore needs. Changes nothing.
+//! Checks, for `reparo plan`, that the destination has the tables and privileges that a restore needs. Changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,7 +32,7 @@ impl DestinationRequirements {
 
     pub(crate) fn add_ddl(&mut self, ddl: &Ddl) {
         if ddl.early_index_drop {
-            // The restore drops the index before it has the DDL itself, so the table must exist.
+            // The restore drops the index before the DDL itself arrives, so the table must already exist.
             for change in &ddl.changes {
                 if let SchemaChange::AlterTable { before, .. } = change
                     && !self.ddl_tables.contains(&table_name(before))
@@ -67,7 +67,8 @@ impl DestinationRequirements {
         }
     }
 
-    /// Returns why a restore into `destination` would fail, and notes about missing privileges. `loaded_tables` will come from a backup.
+    /// Returns the errors that a restore into `destination` would hit, and notes about missing privileges. Tables in
+    /// `loaded_tables` count as present, because a backup will supply them.
     ///
     /// # Errors
     /// [`Error::RestoreTable`] if the database does not answer.

@@ -55,7 +55,7 @@ pub(crate) async fn restore_with_log(
         return Ok(Summary::new(&checked_range));
     }
     if state.is_none() {
-        // Refuse the source cluster before anything is written there.
+        // Fail if the destination is the source cluster, before anything is written to it.
         Box::pin(LiveDataCheck::open(settings, &checked_range)).await?;
         state = RestoreState::open(settings).await?;
     }
@@ -83,7 +83,8 @@ pub(crate) async fn restore_with_log(
     if range.is_empty() && resumed_after.is_none() {
         return Ok(summary);
     }
-    // Do not compare if the restore resumes, because the interrupted run may have left rows with values that the rest of the range does not contain.
+    // Skip the comparison when resuming. The interrupted run may have written values that do not occur in the rest of
+    // the range.
     let mut range_start = None;
     if let Some(live_check) = live_check.filter(|_| resumed_after.is_none() && !range.is_empty()) {
         let check = check_destination(settings, &checked_range, live_check, shutdown.as_mut());
@@ -123,7 +124,8 @@ pub(crate) async fn restore_with_log(
             summary.range.through = position;
         }
         Err(error) => {
-            // Return the error that ended the restore, not one from closing the destination. Everything restored so far stays there.
+            // Return the error that ended the restore, not one from closing the destination. Everything restored so far
+            // stays there.
             Box::pin(destination.abandon()).await;
             return Err(error);
         }
@@ -132,8 +134,8 @@ pub(crate) async fn restore_with_log(
     Ok(summary)
 }
 
-/// Reads the whole range and compares it with the destination, before anything is restored. Returns an error if the restore would overwrite live
-/// data. Otherwise, returns the rows that it has collected meanwhile.
+/// Reads the whole range and compares it with the destination, before anything is restored. Returns an error if the
+/// restore would overwrite live data. Otherwise, returns the rows that it has collected meanwhile.
 async fn check_destination(
     settings: &RestoreSettings,
     range: &CheckedRange,
@@ -177,7 +179,8 @@ struct Restorer<'a> {
 }
 
 impl Restorer<'_> {
-    /// Moves batches until the end of the range, or with `-until-next-ddl` until the next DDL. Returns the position where it stopped.
+    /// Passes batches from `reader` to `destination` until the range ends, or with `-until-next-ddl` until the next
+    /// DDL. Returns the position where it stopped.
     async fn run(
         &mut self,
         reader: &mut RangeReader,
@@ -230,7 +233,7 @@ impl Restorer<'_> {
                 destination.apply(batch, position).await?;
                 if is_end { destination.write_collected_rows(position).await } else { Ok(()) }
             };
-            // This may take minutes, because rows are collected first.
+            // This may take minutes, because it may write all the rows collected so far.
             tokio::select! {
                 () = &mut shutdown => return Err(interrupted),
                 written = write => written?,
@@ -242,9 +245,11 @@ impl Restorer<'_> {
         }
     }
 
-    /// Removes the next DDL and everything after it from the batch. Returns the position at which the restore ends, just below that DDL.
+    /// Removes the next DDL and everything after it from the batch. Returns the position at which the restore ends,
+    /// just below that DDL.
     ///
-    /// If the restore begins with a DDL, it applies that one and ends before the following one. Early index drops do not count as DDLs.
+    /// If the restore begins with a DDL, it applies that one and ends before the following one. Early index drops do
+    /// not count as DDLs.
     fn truncate_at_next_ddl(&mut self, batch: &mut EventBatch) -> Option<CommitTs> {
         if !self.until_next_ddl {
             return None;

@@ -22,15 +22,17 @@ pub struct RestoreSettings {
     pub has_stop: bool,
     /// Start where the last restore into this destination ended, instead of at the start of the range.
     pub continue_last: bool,
-    /// Start anew in a destination where another restore was interrupted.
+    /// Start from the beginning, even if the destination has an interrupted restore.
     pub restart: bool,
     /// Stop before the next DDL.
     pub until_next_ddl: bool,
     /// Restore even if somebody has changed rows in the destination.
     pub overwrite_live: bool,
-    /// The source cluster compares texts by their bytes, whatever their collations say. If PD's address is known, reparo also asks the cluster.
+    /// The source cluster ignores collations, and compares strings byte by byte. If this is false and PD's address is
+    /// known, reparo asks the cluster.
     pub old_collations: bool,
-    /// Apply each change of a row, in the order of the stream. Otherwise, a database gets each row once, in its last image.
+    /// Apply each change of a row, in the order of the stream. Otherwise, a database gets each row once, in its last
+    /// image.
     pub replay: bool,
     /// Memory for the rows that are collected, and the directory for those that do not fit.
     pub memory: MemoryLimits,
@@ -42,7 +44,7 @@ pub struct RestoreSettings {
     pub backup: Option<BackupToLoad>,
     /// The tables of the destination that come from this backup, as `db.table` in lower case.
     pub loaded_tables: BTreeSet<String>,
-    /// Reparo has just loaded these tables, so no earlier restore has changed them.
+    /// Whether this run has just loaded `loaded_tables`. If so, no earlier restore has changed them.
     pub is_newly_loaded: bool,
     /// Describes the table filter and the renames. An interrupted restore only resumes if this text is the same.
     pub tables_text: String,
@@ -53,7 +55,7 @@ pub struct RestoreSettings {
 pub struct BackupToLoad {
     /// Its directory or metadata file.
     pub path: PathBuf,
-    /// The user says that the destination has it already.
+    /// The user states that the backup is already loaded into the destination.
     pub is_loaded: bool,
     /// The time zone of its TIMESTAMPs, if its files do not name it. Empty: not given.
     pub time_zone: String,
@@ -96,7 +98,8 @@ impl RestoreSettings {
         }
     }
 
-    /// Whether a database gets only the last image of each row. This needs the keys of the tables, which binlog files do not have.
+    /// Whether a database gets only the last image of each row. This needs the keys of the tables, which binlog files
+    /// do not have.
     pub(crate) fn writes_net_changes(&self) -> bool {
         !self.replay && !self.until_next_ddl && !self.range.source.is_files()
     }
@@ -114,8 +117,8 @@ impl RestoreSettings {
         }
     }
 
-    /// Checks that a restore into a database has a stop. Without one, it would repeat the mistake that it should repair. Restores from binlog files
-    /// need no stop, as in the Go version of TiDB Binlog.
+    /// Checks that the user gave an end for a restore into a database. Without an end, the restore would replay the
+    /// mistake that it should repair. Restores from binlog files need no end, as in the Go version of TiDB Binlog.
     ///
     /// # Errors
     /// [`Error::NoStop`] if the user gave no stop.
@@ -124,7 +127,7 @@ impl RestoreSettings {
         if needs_stop && !self.has_stop && !self.until_next_ddl { Err(Error::NoStop) } else { Ok(()) }
     }
 
-    /// Whether the source cluster compares texts by their bytes, whatever their collations say.
+    /// Whether the source cluster ignores collations, and compares strings byte by byte.
     pub(crate) async fn source_compares_bytes(&self) -> Result<bool, Error> {
         let cluster = &self.range.cluster;
         Ok(self.old_collations

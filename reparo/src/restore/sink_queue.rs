@@ -25,7 +25,7 @@ struct InFlight {
     ticket: Ticket,
     /// Everything at or below it is restored once the batch is durable.
     through: CommitTs,
-    /// Keeps its part of the memory budget until the batch is durable.
+    /// Holds the batch's share of the memory budget until the batch is durable.
     _batch: EventBatch,
 }
 
@@ -34,7 +34,8 @@ impl SinkQueue {
         SinkQueue { sink, in_flight: VecDeque::new(), durable_through }
     }
 
-    /// Gives events to the sink. Waits while the sink is full. Once they are durable, everything at or below `through` is restored.
+    /// Gives events to the sink. Waits while the sink is full. Once they are durable, everything at or below `through`
+    /// is restored.
     pub(super) async fn submit(
         &mut self,
         events: Vec<Event>,
@@ -48,7 +49,8 @@ impl SinkQueue {
             }
             return Ok(());
         }
-        // If nothing is in flight, the sink waits for the next checkpoint. It accepts events nevertheless.
+        // A full sink with nothing in flight is waiting for the next checkpoint. It still accepts events, so do not
+        // wait.
         while !self.sink.has_room() && !self.in_flight.is_empty() {
             self.wait_for_progress().await?;
         }
@@ -58,7 +60,7 @@ impl SinkQueue {
         Ok(())
     }
 
-    /// Whether batches are not durable yet.
+    /// Whether any submitted batch is not durable yet.
     pub(super) fn is_writing(&self) -> bool {
         !self.in_flight.is_empty()
     }

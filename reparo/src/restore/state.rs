@@ -1,4 +1,4 @@
-//! Decides whether a restore starts anew or resumes an interrupted one, from what the last restore saved in the destination.
+//! Decides whether to start a new restore or resume an interrupted one, based on the state saved in the destination.
 
 use std::collections::BTreeSet;
 
@@ -64,7 +64,7 @@ impl RestoreState {
             |row| ResumePoint { row, is_resumed: false, after, schema_version, sink: None, restart };
         let Some(last) = &self.last_restore else { return Ok(start_anew(row)) };
         if settings.continue_last {
-            // The gaps of earlier restores are also missing in the destination.
+            // The destination still lacks the changes in the gaps of earlier restores.
             row.gaps.clone_from(&last.gaps);
         }
         if settings.restart || last.stage != Stage::Started {
@@ -113,7 +113,8 @@ impl RestorePreview {
         Ok(Some(RestorePreview { destination, last_restore }))
     }
 
-    /// Returns where an interrupted restore would resume, and the gaps of earlier restores. None: a new restore would start.
+    /// Returns the position at which an interrupted restore would resume, and the gaps of earlier restores. The
+    /// position is `None` if a new restore would start.
     ///
     /// # Errors
     /// [`Error::OtherRestore`] if another restore was interrupted.
@@ -138,7 +139,7 @@ impl RestorePreview {
 }
 
 impl ResumePoint {
-    /// Saves that the restore starts, and opens the sink.
+    /// Records the start of the restore, and opens the sink.
     pub(crate) async fn start(
         &mut self,
         state: &mut RestoreState,
@@ -174,7 +175,8 @@ impl ResumePoint {
     }
 }
 
-/// Returns where `-continue` starts: at the end of the last restore. If that was interrupted, at its start, because then the new one resumes it.
+/// Returns the position at which `-continue` starts: the end of the last restore. If that restore was interrupted,
+/// returns its start, so that the new run resumes it.
 pub(crate) fn continue_after(last_restore: &Option<RestoreRow>) -> Result<CommitTs, Error> {
     match last_restore {
         None => Err(Error::Config("-continue: nothing was restored into this destination yet".to_owned())),
@@ -209,7 +211,8 @@ fn identity(settings: &RestoreSettings, range: &CheckedRange) -> String {
     let after = range.requested_range.after;
     let through = range.stop.map_or("what there is".to_owned(), |through| through.to_string());
     let source = range.feed.source_name();
-    // What an interrupted restore leaves in the destination depends on how it writes rows.
+    // Include the write method: replay and net changes leave different intermediate states, so one cannot resume the
+    // other.
     let is_replay = !settings.writes_net_changes() && !settings.range.source.is_files();
     let method = if is_replay { ", change by change" } else { "" };
     // Compare the text in the form in which it is saved.

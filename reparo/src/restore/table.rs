@@ -1,6 +1,8 @@
-//! The table in the destination that remembers the last restore: what it was, whether it is complete, and which gaps it had.
+//! The table in the destination that remembers the last restore: what it was, whether it is complete, and which gaps it
+//! had.
 //!
-//! It is in a schema of its own, `tidb_binlog_reparo`, together with the checkpoint of the sink. So an interrupted restore can resume.
+//! It is in a schema of its own, `tidb_binlog_reparo`, together with the checkpoint of the sink. So an interrupted
+//! restore can resume.
 
 mod row;
 
@@ -28,11 +30,12 @@ pub(crate) const DRILL_TABLE: &str = "drill";
 pub(crate) const LOAD_TABLES: [&str; 3] = ["load", "load_files", "load_batches"];
 /// Wait this long for the lock. After a restore was killed, the server releases the lock with a short delay.
 pub(crate) const LOCK_TIMEOUT_SECONDS: u32 = 10;
-/// Try this often to lock a SQLite file.
+/// The interval between attempts to lock a SQLite file.
 const FILE_LOCK_INTERVAL: Duration = Duration::from_millis(100);
-/// Use the connection this often while a restore runs. A proxy may close an idle connection, and then the lock is lost.
+/// The keep-alive interval of the connection. A proxy may close an idle connection, which would release the lock.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
-/// Let the server close the connection after this many idle seconds. This is the maximum, because a statement of the restore may take very long.
+/// The session's `wait_timeout`, in seconds. We use the maximum, because this connection may be idle while the sink
+/// runs a very long statement.
 const WAIT_TIMEOUT: u32 = 31_536_000;
 
 /// The table, open and locked while a restore runs.
@@ -94,7 +97,7 @@ impl RestoreTable {
         Ok(position)
     }
 
-    /// Connects to the database. None: the file does not exist yet.
+    /// Connects to the database. `None` if it is a SQLite file that does not exist yet.
     async fn connect(destination: &Destination) -> Result<Option<Self>, Error> {
         if let Destination::Sqlite(path) = destination
             && !path.exists()
@@ -129,7 +132,7 @@ impl RestoreTable {
             self.name
         );
         self.execute(&sql).await?;
-        // A table of an earlier version lacks these columns.
+        // A table created by an older reparo lacks these columns.
         for (column, ty) in [("after_ts", "BIGINT"), ("first_ts", "BIGINT"), ("holes", "MEDIUMTEXT")] {
             if self.session.fetch_texts(&format!("SELECT COUNT({column}) FROM {}", self.name)).await.is_err()
             {
@@ -139,13 +142,15 @@ impl RestoreTable {
         Ok(())
     }
 
-    /// Locks the server against other restores and undos, if this connection does not have the lock yet. [`lock_file`] does this for SQLite files.
+    /// Locks the server against other restores and undos, if this connection does not have the lock yet. [`lock_file`]
+    /// does this for SQLite files.
     async fn lock(&mut self, timeout_seconds: u32) -> Result<(), Error> {
         self.last_used_at = Instant::now();
         if self.session.is_sqlite() { Ok(()) } else { lock_server(&mut self.session, timeout_seconds).await }
     }
 
-    /// Keeps the connection open while the sink uses other connections, and takes the lock again if it was lost. Call this often.
+    /// Keeps the connection open while the sink uses other connections, and takes the lock again if it was lost. Call
+    /// this often.
     ///
     /// # Errors
     /// [`Error::RestoreInProgress`] if another restore has taken the lock since.
@@ -169,8 +174,8 @@ impl RestoreTable {
         self.create().await
     }
 
-    /// Saves that a new restore starts, and deletes the progress of earlier ones. The row is written first, so that `-continue` knows the start even
-    /// after a crash in between.
+    /// Records the start of a new restore, and deletes the progress of earlier ones. Writes the row first, so that
+    /// `-continue` still finds the start after a crash between the two steps.
     pub(crate) async fn save_start(&mut self, row: &mut RestoreRow) -> Result<(), Error> {
         row.stage = Stage::Requested;
         self.write_row(row).await?;
@@ -179,7 +184,7 @@ impl RestoreTable {
         self.write_row(row).await
     }
 
-    /// Drops the tables of the sink, and with `drop_restore_table` also this one.
+    /// Drops the sink's tables. If `drop_restore_table` is set, drops the restore table, too.
     async fn drop_tables(&mut self, drop_restore_table: bool) -> Result<(), Error> {
         let sql = if self.session.is_sqlite() {
             format!(
@@ -223,7 +228,8 @@ impl RestoreTable {
     }
 }
 
-/// Locks the server against other restores and undos, until the connection ends. Does nothing if the connection has the lock already.
+/// Locks the server against other restores and undos, until the connection ends. Does nothing if the connection has the
+/// lock already.
 ///
 /// # Errors
 /// [`Error::RestoreInProgress`] if another connection keeps the lock for `timeout_seconds`.
@@ -239,8 +245,8 @@ pub(crate) async fn lock_server(session: &mut Session, timeout_seconds: u32) -> 
     Ok(())
 }
 
-/// Locks a SQLite file against other restores. SQLite's own locks end with each transaction, so this locks an empty file beside it. That file is
-/// never deleted.
+/// Locks a SQLite file against other restores. SQLite's own locks end with each transaction, so this locks an empty
+/// file beside it. That file is never deleted.
 async fn lock_file(path: &Path) -> Result<File, Error> {
     let mut path = path.as_os_str().to_owned();
     path.push(".lock");

@@ -1,4 +1,4 @@
-//! The changes since the moment, and whether the live tables have them.
+//! Reads the changes made after the requested moment, and checks them against the live tables.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -18,12 +18,12 @@ use crate::read_events::read_events;
 use crate::undo::{ChangeChunks, Conflict, UndoBuilder, UndoPlan, UndoScope};
 
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
-/// The moment may be this much later than the newest binlog.
+/// The requested moment may be at most this far ahead of the newest binlog.
 const MAX_AHEAD_MILLIS: u64 = 60_000;
-/// How many rows an error names.
+/// The most rows listed in an error message.
 const MAX_SHOWN_ROWS: usize = 10;
 
-/// How to take back what happened after the moment.
+/// The changes made after the requested moment, and the plan to undo them.
 #[derive(Debug)]
 pub(super) struct LaterChanges {
     plan: UndoPlan,
@@ -35,7 +35,7 @@ pub(super) struct LaterChanges {
     through: CommitTs,
 }
 
-/// A DDL after which the earlier rows of a table are in no binlog.
+/// A DDL that replaced or removed a table's rows. No binlog contains the earlier rows.
 struct Replacement {
     table: String,
     cause: &'static str,
@@ -60,7 +60,7 @@ impl LaterChanges {
         let bounds = Bounds { after: moment, through: snapshot.position(), ..Bounds::default() };
         let range_settings = RangeSettings {
             bounds,
-            // The names of the live tables are checked there.
+            // Do not require the table names to appear in the binlogs: the caller looks them up in the live database.
             required_names: RequiredNames::default(),
             renames: Renames::default(),
             ..settings.range.clone()
@@ -125,7 +125,7 @@ impl LaterChanges {
         self.plan.report().tables.values().map(RowCounts::total).sum()
     }
 
-    /// Checks that the snapshot has each changed row as the binlogs left it.
+    /// Checks that each changed row in the snapshot matches its last image in the binlogs.
     ///
     /// # Errors
     /// [`Error::LiveTableDiffers`] with some of the rows that differ.
@@ -137,7 +137,7 @@ impl LaterChanges {
         let mut plan = self.plan;
         let mut chunks = ChangeChunks::new(self.through, move |each| {
             plan.for_each_change(|net, change| {
-                // The undo deletes some rows first, and inserts them again. Check these rows only once.
+                // The undo plan deletes and reinserts some rows. Check each such row only once.
                 let is_inserted_again = change.expected.is_none() && net.after.is_some();
                 if is_inserted_again { Ok(()) } else { each(change) }
             })?;
@@ -174,7 +174,7 @@ impl LaterChanges {
         Ok(LaterChanges { plan: chunks.finish().await?, ..self })
     }
 
-    /// Returns the changes of the copy. First come all deletes, so that no row gets a key that another one still has.
+    /// Returns the changes to apply to the copy. All deletes come first, to avoid duplicate-key errors.
     pub(super) fn into_chunks(self) -> ChangeChunks<()> {
         let mut plan = self.plan;
         ChangeChunks::new(self.through, move |each| plan.for_each_change(|_, change| each(change)))
@@ -191,7 +191,8 @@ fn without_tables(txn: &Transaction, tables: &HashSet<(String, String)>) -> Tran
     Transaction { changes: changes.cloned().collect(), ..*txn }
 }
 
-/// Returns a table whose earlier rows are lost after the DDL. Adds new tables to `created_tables`.
+/// Returns the first selected table whose earlier rows `ddl` makes unrecoverable. Adds newly created tables to
+/// `created_tables`.
 fn find_replacement(
     ddl: &Ddl,
     filter: &TableFilter,
@@ -208,7 +209,7 @@ fn find_replacement(
                 }
                 continue;
             }
-            // If the filter selects only some tables of a dropped database, the event has only these.
+            // If the filter selects only some tables of a dropped database, the event lists them as dropped tables.
             SchemaChange::DropTable(table) if drops_database(&ddl.query) => {
                 (vec![table], "was dropped with its database")
             }
@@ -227,7 +228,7 @@ fn find_replacement(
             | SchemaChange::AlterDatabase { .. }
             | SchemaChange::AlterTable { .. } => continue,
         };
-        // A table that came later is not in the copy, whatever happens to it.
+        // Ignore tables created after the moment, because they are not copied.
         let mut old_tables = tables.into_iter().filter(|table| !created_tables.contains(&full_name(table)));
         if let Some(table) = old_tables.find(|table| is_selected(table)) {
             let table = format!("{}.{}", table.schema, table.table.name);
@@ -242,7 +243,7 @@ fn drops_database(query: &str) -> bool {
     matches!(words.as_slice(), [verb, object] if verb.is_word("drop") && (object.is_word("database") || object.is_word("schema")))
 }
 
-/// Whether the snapshot has all rows of a chunk as the binlogs left them.
+/// Whether every row of `chunk` in the snapshot matches its last image in the binlogs.
 async fn is_in_snapshot(snapshot: &mut SnapshotReader, chunk: &[GuardedChange]) -> Result<bool, Error> {
     let Some(table) = chunk.first().map(|change| &change.table) else { return Ok(true) };
     let has_key = key_columns(&table.table).is_some();

@@ -1,11 +1,12 @@
-//! Changes the statement that created a table, so that it creates the copy.
+//! Rewrites a CREATE TABLE statement to create the table's copy.
 
 use binlog_catalog::sql::{TokenKind, tokens};
 
-/// Returns the statement for a table with the quoted name `copy`. `create_table` is the result of SHOW CREATE TABLE. None: it has another form.
+/// Rewrites `create_table`, the output of SHOW CREATE TABLE, to create the table `copy`. `copy` must be quoted. Returns
+/// `None` if the statement has an unexpected form.
 ///
-/// The copy has no foreign keys, because they would refer to tables that the destination may lack. Its TTL is off. Otherwise, TiDB would delete the old
-/// rows at once.
+/// Removes foreign keys, because the destination may lack the referenced tables. Disables TTL, because TiDB would
+/// otherwise delete the old rows at once.
 pub(super) fn copy_statement(create_table: &str, copy: &str) -> Option<String> {
     let name = tokens(create_table).find(|token| token.kind == TokenKind::QuotedName)?;
     let mut lines: Vec<&str> = create_table.get(name.end()..)?.split('\n').collect();
@@ -18,7 +19,7 @@ pub(super) fn copy_statement(create_table: &str, copy: &str) -> Option<String> {
     Some(format!("CREATE TABLE {copy}{}\n{options}", parts.join("\n")))
 }
 
-/// Whether TiDB deletes old rows of the table by itself.
+/// Whether the table has TTL enabled.
 pub(super) fn has_ttl(create_table: &str) -> bool {
     create_table.split_once("\n)").is_some_and(|(_, options)| options.contains("TTL_ENABLE='ON'"))
 }

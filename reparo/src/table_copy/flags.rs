@@ -11,7 +11,7 @@ use crate::error::Error;
 use crate::flag_values::{DestinationFlags, MemoryFlags, RangeFlags, TableFlags, invalid, read_group};
 use crate::restore::settings::DestinationSettings;
 
-/// The environment variable with the password of `-live`. Without it, the password is that of the destination.
+/// The environment variable with the password for `-live`. If it is unset, the destination's password is used.
 const LIVE_PASSWORD_VARIABLE: &str = "Reparo_LIVE_DB_PASSWORD";
 
 #[derive(Debug, Default, Deserialize)]
@@ -34,7 +34,7 @@ pub(crate) fn is_given(values: &Value) -> bool {
 /// Returns the running database that `-live` names.
 ///
 /// # Errors
-/// [`Error::Config`] if `url` is empty or has another form.
+/// [`Error::Config`] if `url` is empty or malformed.
 pub(crate) fn live_server(
     url: &str,
     destination: &DestinationFlags,

@@ -1,10 +1,11 @@
 //! `reparo restore -live`: copies tables of a running database as they were at a moment, without a backup.
 //!
-//! - If TiDB still has the rows of that moment, reparo reads them.
-//! - Otherwise, it copies the present rows, and takes the changes since the moment back in the copy. The binlogs say what changed. Before anything is
-//!   copied, each changed row must be in the live table as the binlogs left it.
+//! - If TiDB still has the row versions of that moment, reparo reads them directly.
+//! - Otherwise, reparo copies the current rows, and uses the binlogs to undo the later changes in the copy. Before
+//!   copying, it checks that each changed row in the live table matches its last image in the binlogs.
 //!
-//! The live tables are only read ([`SnapshotReader`]). A copy gets its final name when it is complete.
+//! The live tables are never modified ([`SnapshotReader`]). A copy is renamed to its final name only when it is
+//! complete.
 
 mod changes;
 mod definition;
@@ -34,7 +35,7 @@ use crate::kept_versions::KeptVersions;
 /// Used to estimate the time. The real speed depends on the servers.
 const ASSUMED_ROWS_PER_SECOND: u64 = 50_000;
 
-/// Copies the selected tables. If `shutdown` completes first, only incomplete copies are left, which the next run deletes.
+/// Copies the selected tables. If `shutdown` interrupts the copy, the next run deletes the incomplete tables.
 ///
 /// # Errors
 /// [`Error::TableReplaced`], [`Error::LiveTableDiffers`] and [`Error::NotTakenBack`] if the state at the moment is not known.
@@ -46,7 +47,7 @@ pub async fn copy_tables(
     Box::pin(copy_tables_with_log(settings, shutdown, &mut ActionLog::new(None))).await
 }
 
-/// Like [`copy_tables`], and also notes in `log` when it begins to write the copies.
+/// Like [`copy_tables`], but adds an entry to `log` before writing the copies.
 pub(crate) async fn copy_tables_with_log(
     settings: &TableCopySettings,
     shutdown: impl Future<Output = ()>,
@@ -73,7 +74,7 @@ async fn copy(settings: &TableCopySettings, log: &mut ActionLog) -> Result<Table
     }
     let mut tables = read_tables(settings, &mut reader).await?;
     let has_tables = !tables.is_empty();
-    // Fail before the binlogs are read, which may take long.
+    // Detect name conflicts now, because reading the binlogs may take a long time.
     writer::copy_names(settings, &tables).await?;
     if let Some(moment) = moment.filter(|_| !reads_moment) {
         let changes = LaterChanges::read(settings, &mut reader, moment).await?;

@@ -19,9 +19,9 @@ pub struct CopiedTable {
 /// The copied tables, and how reparo found their rows.
 #[derive(Clone, Debug, Default)]
 pub struct TableCopyReport {
-    /// The copies have all transactions up to here. None: up to the start of reparo.
+    /// The copies include all transactions at or below this commit_ts. None: they show the state when reparo started.
     pub moment: Option<CommitTs>,
-    /// TiDB still had the rows of the moment.
+    /// Whether the rows were read directly as of `moment`, because TiDB still had those versions.
     pub reads_moment: bool,
     /// The tables.
     pub tables: Vec<CopiedTable>,

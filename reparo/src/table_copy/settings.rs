@@ -5,13 +5,13 @@ use binlog_sink::{Destination, MySqlDestination};
 
 use crate::net_changes::MemoryLimits;
 
-/// Which tables to copy, as they were when, and where to.
+/// Which tables to copy, as of which moment, and to which destination.
 #[derive(Clone, Debug)]
 pub struct TableCopySettings {
     /// The running database. It is only read.
     pub live: MySqlDestination,
-    /// The tables, and their new databases. The end of the range is the moment; none: now. Its source may be [`Source::stores`] without a store: then
-    /// there are no binlogs.
+    /// Selects the tables and their new database names. The end of the range is the moment to copy; without an end, the
+    /// current state is copied. An empty [`Source::stores`] means that no binlogs are available.
     pub range: RangeSettings,
     /// Describes the selected tables, for errors.
     pub tables_text: String,

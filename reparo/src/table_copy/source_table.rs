@@ -42,7 +42,8 @@ impl SourceTable {
         format!("{}.{}", self.definition.schema, self.definition.table.name)
     }
 
-    /// Whether the table existed at the moment. Warns if it may have lost rows since then without binlogs.
+    /// Whether the table existed at the requested moment. Warns if the table has a TTL, because TTL deletes leave no
+    /// binlogs.
     pub(super) fn existed_before(&self, created_tables: &HashSet<(String, String)>) -> bool {
         let name = (self.definition.schema.to_string(), self.definition.table.name.clone());
         if created_tables.contains(&name) {

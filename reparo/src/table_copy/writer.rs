@@ -1,4 +1,4 @@
-//! Writes the copies. Until all of them are complete, they have names that only reparo uses.
+//! Writes the copies. They have temporary names until all of them are complete.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,12 +24,12 @@ use crate::restore::table::RestoreTable;
 
 const INCOMPLETE_PREFIX: &str = "_reparo_incomplete_";
 const MAX_NAME_CHARS: usize = 64;
-/// The sink gets this many rows at once, or fewer if they are large.
+/// The most rows per batch sent to the sink. `MAX_BATCH_BYTES` may end a batch earlier.
 const MAX_BATCH_ROWS: usize = 4000;
 const MAX_BATCH_BYTES: usize = 4 << 20;
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A copy, and the names that it has.
+/// One table's copy, with its source, temporary and final names.
 struct TableCopy {
     source: TableRef,
     incomplete: TableRef,
@@ -42,7 +42,7 @@ struct TableCopy {
 pub(super) struct CopyWriter {
     session: Session,
     sink: Sink,
-    /// Keeps other restores away.
+    /// Locks the destination against other restores.
     lock: RestoreTable,
     copies: Vec<TableCopy>,
     next_commit_ts: CommitTs,
@@ -66,7 +66,8 @@ fn copy_schema<'a>(settings: &'a TableCopySettings, source: &'a SourceTable) -> 
 /// Returns the names of the copies, as `db.table`. Writes nothing.
 ///
 /// # Errors
-/// [`Error::CopyExists`] if the destination has a table of such a name. The live table itself may be one, too.
+/// [`Error::CopyExists`] if the destination already has a table with one of these names. That table may be the live
+/// table itself.
 pub(super) async fn copy_names(
     settings: &TableCopySettings,
     tables: &[SourceTable],
@@ -93,7 +94,7 @@ pub(super) async fn copy_names(
 }
 
 impl CopyWriter {
-    /// Creates empty copies. Deletes those that an interrupted run has left.
+    /// Creates the empty copies. First drops any incomplete copies left by an interrupted run.
     pub(super) async fn start(settings: &TableCopySettings, tables: &[SourceTable]) -> Result<Self, Error> {
         let destination = &settings.destination;
         let lock = RestoreTable::open(destination).await?;
@@ -107,7 +108,7 @@ impl CopyWriter {
                 TableRef { schema: Arc::clone(schema), table: Arc::new(table) }
             };
             let name = &definition.table.name;
-            // Another run may have ended since the names were checked.
+            // Check again under the lock: another run may have created the table since `copy_names`.
             if session.has_table(schema, name).await.map_err(destination_error)? {
                 return Err(Error::CopyExists { table: format!("{schema}.{name}") });
             }
@@ -191,7 +192,7 @@ impl CopyWriter {
         self.copies.iter_mut().find(is_source)
     }
 
-    /// Takes the later changes back in the copies.
+    /// Undoes `later_changes` in the copies.
     pub(super) async fn take_back(&mut self, later_changes: LaterChanges) -> Result<(), Error> {
         self.finish_rows().await?;
         if later_changes.count() > 0 {
@@ -202,7 +203,7 @@ impl CopyWriter {
         while let Some(chunk) = chunks.next().await {
             let Some(definition) = chunk.first().map(|change| change.table.clone()) else { continue };
             let Some(copy) = self.copy_of(&definition) else { continue };
-            // The binlogs know the table under its own name.
+            // The changes refer to the source table. Redirect them to the incomplete copy.
             let name = copy.incomplete.table.name.clone();
             let table = Table { name, ..(*definition.table).clone() };
             let table = TableRef { schema: copy.incomplete.schema.clone(), table: Arc::new(table) };
@@ -218,7 +219,7 @@ impl CopyWriter {
                 let Some(kind) = change_kind(expected, wanted) else { continue };
                 let is_delete = |kind: &ChangeKind| matches!(kind, ChangeKind::Delete(_));
                 for _ in 0..copies {
-                    // Deletes free unique values that other rows get back.
+                    // Submit the deletes first, because they free unique values that the following changes need.
                     let ends_deletes =
                         pending.last().is_some_and(|last| is_delete(&last.kind)) && !is_delete(&kind);
                     if pending.len() >= MAX_BATCH_ROWS || bytes >= MAX_BATCH_BYTES || ends_deletes {
@@ -234,7 +235,7 @@ impl CopyWriter {
         chunks.finish().await
     }
 
-    /// Counts the rows of the copies, and gives them their final names. Returns the counts.
+    /// Verifies the row counts of the copies, and renames them to their final names. Returns the counts.
     ///
     /// # Errors
     /// [`Error::CopyIncomplete`] if a copy does not have all rows.
@@ -265,7 +266,7 @@ impl CopyWriter {
         Ok(self.copies.into_iter().map(|copy| copy.rows).collect())
     }
 
-    /// Renames all copies in a server. In one statement, so that an interrupted run leaves either all of them or none.
+    /// Renames all copies on a server. Uses a single statement, so that an interrupted run renames all of them or none.
     async fn rename_all(&mut self) -> Result<(), Error> {
         let renames = self.copies.iter().map(|TableCopy { incomplete, complete, .. }| {
             let [from, to] = [incomplete, complete]
@@ -273,7 +274,7 @@ impl CopyWriter {
             format!("{from} TO {to}")
         });
         let renames: Vec<String> = renames.collect();
-        // The sink would not notice that somebody else has created a table of this name.
+        // Bypass the sink, which would not notice if somebody else had created a table with the final name.
         match execute(&mut self.session, &format!("RENAME TABLE {}", renames.join(", "))).await {
             // TiDB before 5.0 renames only one table in a statement.
             Err(Error::CopyFailed { source }) if renames.len() > 1 && !source.is_retryable() => {
@@ -286,7 +287,7 @@ impl CopyWriter {
         }
     }
 
-    /// Starts to write rows. Waits while the sink is full.
+    /// Submits rows to the sink without waiting for them to be durable. Waits while the sink is full.
     async fn submit(&mut self, changes: Vec<RowChange>) -> Result<(), Error> {
         if changes.is_empty() {
             return Ok(());
@@ -376,7 +377,8 @@ fn incomplete_name(table: &str) -> String {
     format!("{INCOMPLETE_PREFIX}{digest}")
 }
 
-/// Returns the change that gives a row its earlier values. Values of columns that were added later stay.
+/// Returns the change that reverts a row from `present` to `earlier`. Columns that were added later keep their present
+/// values.
 fn change_kind(present: Option<Row>, earlier: Option<Row>) -> Option<ChangeKind> {
     Some(match (present, earlier) {
         (Some(present), Some(earlier)) => {

@@ -8,15 +8,15 @@ use binlog_sink::{Error as SinkError, Session};
 
 /// Chooses the collations of databases and tables in the destination.
 ///
-/// If a statement names no collation, TiDB compares texts by their bytes. Other servers ignore the case of letters then, so keys that
-/// differ in the source would be equal there.
+/// If a statement names no collation, TiDB compares strings byte by byte. Other servers default to a case-insensitive
+/// collation, so keys that are distinct in the source could collide there.
 #[derive(Debug)]
 pub(super) struct Collations {
     /// The destination is TiDB, so it compares texts as the source does.
     is_tidb: bool,
-    /// The source compares all texts by their bytes, including spaces at the end.
+    /// The source compares all strings byte by byte, including trailing spaces.
     compares_bytes: bool,
-    /// The destination's collations that compare texts in the same way.
+    /// The destination's binary NO PAD collations, which match the source's byte comparison.
     byte_collations: HashSet<String>,
 }
 
@@ -32,14 +32,15 @@ impl Collations {
         Ok(Collations { is_tidb, compares_bytes, byte_collations })
     }
 
-    /// Chooses the collation for a character set. `in_statement` is the collation that the statement names. `None`: leave the statement as it is.
+    /// Chooses the collation for `charset`. `in_statement` is the collation that the statement names, if any. Returns
+    /// `None` to leave the statement unchanged.
     fn choose(&self, charset: &str, in_statement: Option<&str>) -> Option<String> {
         let charset = charset.to_ascii_lowercase();
         let has_bin_collation = ["utf8mb4", "utf8", "utf8mb3", "latin1", "ascii"].contains(&charset.as_str());
         if !has_bin_collation || in_statement.is_some() && !self.compares_bytes {
             return None;
         }
-        // MariaDB accepts both names of utf8, but lists its collations under one of them.
+        // MariaDB accepts both `utf8` and `utf8mb3`, but lists the collations under only one of these names.
         let is_known = |name: &String| {
             self.byte_collations.contains(name)
                 || self.byte_collations.contains(&name.replace("utf8_", "utf8mb3_"))

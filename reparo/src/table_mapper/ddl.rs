@@ -18,7 +18,8 @@ impl TableMapper {
             Some(text) => text,
             None => self.destination_text(&statement, ddl),
         };
-        // If a list of partitions is as long as the table has partitions, the server refuses it, even if the table lacks some of them.
+        // Handle multiple partitions one by one. The server rejects a list that has as many names as the table has
+        // partitions, even if some of the names do not exist.
         let mut outcome = if statement.partitions_one_by_one().len() > 1 {
             self.drop_partitions(&statement, ddl, String::new()).await?
         } else {
@@ -59,7 +60,8 @@ impl TableMapper {
         }
     }
 
-    /// Executes one statement. Errors of a statement that can be skipped are returned as [`StatementOutcome::Unsupported`].
+    /// Executes one statement. If the statement may be skipped, a permanent error becomes
+    /// [`StatementOutcome::Unsupported`].
     async fn execute(
         &mut self,
         statement: &Statement<'_>,
@@ -84,8 +86,8 @@ impl TableMapper {
         }
     }
 
-    /// Adds a primary key to a table that has one. If both have the same columns, nothing is to do. A hidden key, which MySQL can give to tables
-    /// without a key, is replaced.
+    /// Handles ADD PRIMARY KEY on a table that already has a primary key. If both keys have the same columns, the
+    /// statement is already done. If the existing key is a hidden one that MySQL generated, it is replaced.
     async fn replace_primary_key(
         &mut self,
         statement: &Statement<'_>,
@@ -115,8 +117,8 @@ impl TableMapper {
         })
     }
 
-    /// Drops or truncates the partitions of a statement one by one, and skips those that the destination's table does not have. The files do not
-    /// tell which rows these partitions contain.
+    /// Drops or truncates the statement's partitions one by one. Skips a partition that the destination table lacks.
+    /// Its rows cannot be deleted instead, because the files do not say which rows it contained.
     async fn drop_partitions(
         &mut self,
         statement: &Statement<'_>,
@@ -158,7 +160,8 @@ impl TableMapper {
         self.collations.add_to(statement)
     }
 
-    /// Adds the old database to a RENAME TABLE that does not name it: the database that has the table. None: the statement needs no change.
+    /// Qualifies the source table of a RENAME TABLE that omits its database. Looks the table up in the destination to
+    /// find the database. Returns `None` if the statement needs no change.
     async fn add_database(&mut self, statement: &Statement<'_>, ddl: &Ddl) -> Result<Option<String>, Error> {
         let Some((from, to)) = statement.moved_from_unnamed_database() else { return Ok(None) };
         let to = (to.0.unwrap_or_default(), to.1);
@@ -199,12 +202,12 @@ fn quote_name(name: &str) -> String {
 /// placement rules, TiFlash replicas, sequences, resource groups, table caching, attributes, the visibility of indexes, new or reorganised
 /// partitions, and views.
 ///
-/// This must be true of the whole statement. If a statement that also changes a table or column were skipped, rows would be lost.
+/// The whole statement must qualify. Skipping a statement that also changes a table or column would lose rows.
 pub(super) fn touches_no_rows(text: &str) -> bool {
     let tokens: Vec<Token<'_>> = tokens(text).collect();
     // A comma means several changes in one statement. These are not checked one by one.
     let has_one_change = !tokens.iter().any(|token| token.is_symbol(','));
-    // Leave out databases, so that each name is one word.
+    // Drop database qualifiers, so that each name is one word.
     let is_dot = |index: usize| tokens.get(index).is_some_and(|token| token.is_symbol('.'));
     let words = tokens.iter().enumerate().filter(|(index, _)| !is_dot(*index) && !is_dot(index + 1));
     let words: Vec<String> = words.map(|(_, token)| token.text.to_ascii_uppercase()).take(20).collect();

@@ -17,11 +17,11 @@ use crate::net_changes::{MemoryLimits, NetChangeBuilder};
 pub struct UndoScope {
     /// It committed in this range.
     pub range: Range,
-    /// Its table had a name at the time that this filter selects.
+    /// This filter selects the name that its table had at commit time.
     pub filter: TableFilter,
     /// Its transaction has this start_ts or commit_ts.
     pub transaction: Option<u64>,
-    /// This is true for the row before or after the change.
+    /// This condition holds for the row before or after the change.
     pub condition: Option<Condition>,
     /// Its transaction is a part of the undo with this id.
     pub undo_id: Option<String>,
@@ -37,7 +37,7 @@ pub struct UndoBuilder {
     overwrite_conflicts: bool,
     change_filter: ChangeFilter,
     undo_id: Option<String>,
-    /// Whether the present transaction is a part of the undo with `undo_id`, or there is no `undo_id`.
+    /// Whether the current transaction belongs to the undo `undo_id`. Always true without an `undo_id`.
     is_of_undo: bool,
     net_changes: NetChangeBuilder,
     tables: FollowedTables,
@@ -68,7 +68,7 @@ impl UndoBuilder {
     pub fn add_event(&mut self, event: &Event) -> Result<(), Error> {
         match event {
             Event::Ddl(ddl) => {
-                // An undo with `-batch` has no DDL, so none is taken back.
+                // An undo never executes DDL, so ignore the DDLs when taking an undo back.
                 let is_in_range = self.undo_id.is_none()
                     && self.range.contains(ddl.commit_ts)
                     && self.change_filter.selects_transaction(ddl.start_ts, ddl.commit_ts);
@@ -76,7 +76,7 @@ impl UndoBuilder {
                 Ok(())
             }
             Event::Transaction(txn) => {
-                // The later chunks of a large transaction do not name the undo.
+                // Only the first chunk of a large transaction contains the id of the undo.
                 if let Some(id) = self.undo_id.as_ref().filter(|_| txn.chunk.before == 0) {
                     self.is_of_undo = is_part_of_undo(txn, id);
                 }

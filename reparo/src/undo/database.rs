@@ -1,7 +1,7 @@
 //! Undoes changes in a database: in one transaction, or in parts (`-batch`), because TiDB refuses large transactions.
 //!
-//! An interrupted undo in parts resumes with the range of binlogs that it has read at its start. So it has the same changes, and knows which ones are
-//! done.
+//! An interrupted undo in parts saves its range, and reads the same binlogs again when it resumes. So it plans the same
+//! changes, and can skip those that are done.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -34,9 +34,9 @@ pub(super) struct UndoInDatabase {
     interrupted: Option<UndoProgress>,
     /// The undo that this one takes back, and how many of its changes are done.
     taken_back: Option<(String, u64)>,
-    /// The time of the database. Only known if the database is TiDB, and an undo is taken back.
+    /// The database's current TSO. Only set if the database is TiDB and this undo takes another one back.
     present_ts: Option<CommitTs>,
-    /// Whether the source will also have the binlogs of this undo. Then it can be taken back.
+    /// Whether this undo's own changes will appear in the source's binlogs. Only then can it be taken back.
     has_own_binlogs: bool,
 }
 
@@ -44,7 +44,8 @@ impl UndoInDatabase {
     /// Connects to the database, and looks for earlier undos there. Locks the database, unless this is a dry run.
     ///
     /// # Errors
-    /// [`UndoError::AlreadyRun`] if the same changes are already undone, and [`UndoError::OtherUndo`] if another undo was interrupted.
+    /// [`UndoError::AlreadyRun`] if the same changes are already undone, and [`UndoError::OtherUndo`] if another undo
+    /// was interrupted.
     pub(super) async fn open(database: &Destination, settings: &UndoSettings) -> Result<Self, Error> {
         let mut table = UndoTable::connect(database).await?;
         if !settings.dry_run {
@@ -56,7 +57,8 @@ impl UndoInDatabase {
         };
         let (mut taken_back, mut present_ts) = (None, None);
         if let Some(id) = &settings.undo_id {
-            // Read this before the time: if that undo goes on after it, `save_start` notices it.
+            // Read the progress before the TSO. If the other undo commits more parts afterwards, `save_start` detects
+            // that.
             taken_back = table.read_done(id).await?.map(|(done, _)| (id.clone(), done));
             if table.session.is_tidb() {
                 present_ts = Some(read_present_ts(&mut table.session).await?);
@@ -76,12 +78,12 @@ impl UndoInDatabase {
         range
     }
 
-    /// Returns up to where the interrupted undo has looked for conflicts.
+    /// Returns the position up to which the interrupted undo checked for conflicts.
     pub(super) fn resumed_conflicts_through(&self) -> Option<CommitTs> {
         self.interrupted.as_ref().map(|undo| undo.conflicts_through)
     }
 
-    /// Adds to an error what the interrupted undo has changed.
+    /// Wraps `error` with a description of what the interrupted undo has already changed.
     pub(super) fn explain(&self, error: Error) -> Error {
         match &self.interrupted {
             Some(undo) => undo.explain(error, ""),
@@ -91,7 +93,8 @@ impl UndoInDatabase {
 
     /// Finds out whether the binlogs come from the cluster that the undo changes.
     pub(super) async fn compare_clusters(&mut self, source: ClusterId, tls: &TlsConfig) {
-        // If the database does not tell, assume that it is the source. Elsewhere, the command that takes the undo back only fails.
+        // If we cannot tell, assume that the database is the source. A wrong guess is harmless: the printed command to
+        // take the undo back just fails.
         let session = &mut self.table.session;
         self.has_own_binlogs = session.is_tidb() && is_source(session, source, tls).await != Some(false);
     }
@@ -145,8 +148,8 @@ impl UndoInDatabase {
         Ok(report)
     }
 
-    /// Checks all rows, and then undoes the changes in parts. With `skip_conflicts`, changed rows are only found when their part is committed, because
-    /// others may change rows at any time.
+    /// Checks all rows, and then undoes the changes in parts. With `skip_conflicts`, only a dry run checks first. A
+    /// real run detects changed rows while it commits their part, because other clients may change rows at any time.
     async fn run_in_parts(
         mut self,
         plan: UndoPlan,
@@ -190,7 +193,7 @@ impl UndoInDatabase {
             if !is_resumed {
                 return self.start(&undo, settings).await;
             }
-            // The connection may have been lost and opened again since. So another reparo may have resumed this undo meanwhile.
+            // A reconnect releases the lock, so another reparo may have resumed this undo in the meantime.
             self.table.lock().await?;
             self.table.settle(&mut undo).await
         };
@@ -213,9 +216,9 @@ impl UndoInDatabase {
         Ok(report)
     }
 
-    /// Saves that the undo starts.
+    /// Records the start of the undo in the undo table.
     async fn start(&mut self, undo: &UndoProgress, settings: &UndoSettings) -> Result<(), Error> {
-        // The connection may have been lost and opened again since `open`, and then the lock is lost, too.
+        // Lock again, because a reconnect since `open` would have released the lock.
         self.table.lock().await?;
         self.table.save_start(undo, self.taken_back.as_ref(), settings.restart).await
     }
@@ -231,7 +234,7 @@ impl UndoInDatabase {
         let ids = ids.map_err(|source| UndoError::Table { source })?;
         let id = ids.into_iter().flatten().flatten().next().unwrap_or_default();
         let take_back = match &settings.database {
-            // The undo commits after the binlogs that it has read.
+            // All commits of the undo come after `conflicts_through`, so the command can start there.
             Some(Destination::MySql(server)) if self.has_own_binlogs => advice::take_undo_back(
                 &report.source_flags,
                 report.conflicts_through.ts().next().into(),
@@ -273,7 +276,7 @@ async fn find_interrupted(
     if table.has_changed_rows(selection).await? {
         return Err(UndoError::AlreadyRun { selection: selection_text(selection) }.into());
     }
-    // If this undo takes an interrupted one back, that one need not be finished.
+    // An interrupted undo does not block the undo that takes it back.
     match others.iter().find(|undo| settings.undo_id.as_ref() != Some(&undo.id)) {
         Some(undo) => Err(UndoError::OtherUndo {
             interrupted: selection_text(&undo.selection),
@@ -285,15 +288,16 @@ async fn find_interrupted(
     }
 }
 
-/// Reads the time of a TiDB cluster. All its earlier transactions have a lower commit_ts.
+/// Reads the current TSO of a TiDB cluster. All transactions committed so far have a lower commit_ts.
 async fn read_present_ts(session: &mut Session) -> Result<CommitTs, Error> {
-    // In one request, because a retry must repeat all of it.
+    // Send one request, so that a retry repeats all three statements.
     let sql = "START TRANSACTION WITH CONSISTENT SNAPSHOT; SELECT @@tidb_current_ts; ROLLBACK";
     let ts = session.fetch_number(sql).await.map_err(|source| UndoError::Table { source })?;
     Ok(CommitTs::new(ts))
 }
 
-/// Checks that these tables have no columns that the undo does not know. It deletes some of their rows and inserts them again.
+/// Fails if one of `tables` has writable columns that the binlogs lack. The undo deletes and reinserts rows of these
+/// tables, which would lose the values of such columns.
 async fn check_columns(session: &mut Session, tables: &[TableRef]) -> Result<(), Error> {
     for table in tables {
         let (schema, name) = (&*table.schema, &table.table.name);

@@ -1,4 +1,4 @@
-//! Finds rows that are not as the undo expects them. Changes nothing and locks no rows.
+//! Finds rows whose current state differs from what the undo expects. Changes nothing and locks no rows.
 
 use std::sync::Arc;
 
@@ -15,11 +15,12 @@ use crate::net_changes::codec::row_size;
 
 /// Check this many rows in one query.
 const ROWS_PER_QUERY: usize = 100;
-/// A query ends at this size of its rows, because it contains their values several times.
+/// Start a new query when the rows reach this size. The SQL is larger, because it repeats each value several times.
 const MAX_QUERY_BYTES: usize = 1 << 20;
 const MAX_WAITING_QUERIES: usize = 16;
 
-/// Changes of many rows of one table at a time, so that one query can check them. A thread reads them.
+/// A stream of changes in chunks, filled by a background thread. Each chunk belongs to one table, and one query can
+/// check it.
 pub(crate) struct ChangeChunks<T> {
     receiver: Receiver<Vec<GuardedChange>>,
     thread: JoinHandle<Result<T, Error>>,
@@ -27,7 +28,7 @@ pub(crate) struct ChangeChunks<T> {
 }
 
 impl<T: Send + 'static> ChangeChunks<T> {
-    /// `read_all` must call its argument for each change. `position` is for errors.
+    /// `read_all` must pass each change to the callback that it receives. `position` is only used in errors.
     pub(crate) fn new(
         position: CommitTs,
         read_all: impl FnOnce(&mut dyn FnMut(GuardedChange) -> Result<(), Error>) -> Result<T, Error>
@@ -37,7 +38,7 @@ impl<T: Send + 'static> ChangeChunks<T> {
         let (sender, receiver) = mpsc::channel(MAX_WAITING_QUERIES);
         let thread = tokio::task::spawn_blocking(move || {
             let (mut chunk, mut chunk_bytes): (Vec<GuardedChange>, _) = (Vec::new(), 0);
-            // If the receiver is closed, its owner has another error already.
+            // A closed receiver means that the consumer has already failed with its own error.
             let send = |chunk| sender.blocking_send(chunk).map_err(|_| Error::ReceiverClosed);
             let result = read_all(&mut |change| {
                 let is_full = chunk.len() >= ROWS_PER_QUERY || chunk_bytes >= MAX_QUERY_BYTES;
@@ -110,11 +111,11 @@ async fn find_missing_copies(
     session: &mut Session,
     chunk: &[GuardedChange],
 ) -> Result<Vec<(usize, u64)>, Error> {
-    // The undo may insert a row whatever the table contains.
+    // Inserts into a keyless table cannot conflict, so they need no check.
     let rows: Option<Vec<RowPattern<'_>>> =
         chunk.iter().map(|change| change.expected.as_ref().map(RowPattern::from)).collect();
     let (Some(rows), Some(first)) = (rows, chunk.first()) else { return Ok(Vec::new()) };
-    // One query, because it reads the whole table.
+    // Count all rows in one query, because each query is a full table scan.
     let copies = session.count_copies(&first.table, &rows).await;
     let copies = copies.map_err(|source| UndoError::StatementFailed { source })?;
     let found = chunk.iter().zip(copies).enumerate();

@@ -1,11 +1,11 @@
 //! The errors of `reparo undo`.
 //!
-//! An undo in a database ends with [`UndoError::NothingChanged`], [`UndoError::Stopped`] or [`UndoError::Conflicts`]. These say what has changed, and
-//! the first two contain the cause.
+//! A failed undo in a database returns [`UndoError::NothingChanged`], [`UndoError::Stopped`] or
+//! [`UndoError::Conflicts`]. All three say what has changed in the database. The first two wrap the cause.
 
 use binlog_types::ByteSize;
 
-/// Any error. The cause may also come from the source of the binlogs.
+/// The underlying error. It can be of any type, because reading the binlogs may fail, too.
 type Cause = Box<dyn std::error::Error + Send + Sync>;
 
 /// Why an undo did not start or did not finish.
@@ -28,15 +28,15 @@ pub enum UndoError {
         done: u64,
         /// The number of rows that the undo should change.
         total: u64,
-        /// What is skipped, unknown or not done yet, as the end of a sentence.
+        /// Message text about the changes that are skipped, unconfirmed or still to do.
         details: String,
-        /// The command that takes the undo back, as the end of a sentence.
+        /// The end of the message, with the command that takes the undo back. May be empty.
         take_back: String,
         /// Why.
         #[source]
         source: Cause,
     },
-    /// Rows to undo changed again later.
+    /// Some of the rows to undo were changed again later.
     #[error(
         "{report}\nnothing was changed: there are conflicts. Add -overwrite to undo these rows, too, or -leave-conflicts to undo only the others"
     )]
@@ -60,7 +60,7 @@ pub enum UndoError {
         /// The start of the statement.
         statement: String,
     },
-    /// A row should get back a key or a unique value that another row has now.
+    /// The undo would restore a key or a unique value that another row now holds.
     #[error(
         "cannot undo the change of {row}: {reason}. Change that row, or exclude this one with -where. With -batch, -leave-conflicts skips it. \
          Together with -dry-run, this flag lists all such rows"
@@ -68,7 +68,7 @@ pub enum UndoError {
     UniqueValueTaken {
         /// The table and the key.
         row: String,
-        /// Which value another row has.
+        /// Describes the value that the other row holds.
         reason: String,
     },
     /// A statement of the undo failed.
@@ -78,14 +78,14 @@ pub enum UndoError {
         #[source]
         source: binlog_sink::Error,
     },
-    /// The table that remembers undos cannot be read or written.
+    /// The undo table, which stores the progress of undos, cannot be read or written.
     #[error("cannot read or save the state of the undo in the database (table tidb_binlog_reparo.undo)")]
     Table {
         /// Why.
         #[source]
         source: binlog_sink::Error,
     },
-    /// A row of that table is not one that reparo writes.
+    /// A row of the undo table cannot be parsed.
     #[error(
         "cannot understand the state of an interrupted undo (table tidb_binlog_reparo.undo): {row}. Add -restart to start anew"
     )]
@@ -111,7 +111,7 @@ pub enum UndoError {
         done: u64,
         /// The number of rows that the undo should change.
         total: u64,
-        /// The command that takes the interrupted undo back, as the end of a sentence.
+        /// The end of the message, with the command that takes the interrupted undo back. May be empty.
         take_back: String,
     },
     /// Another undo with `-batch` was interrupted.
@@ -124,10 +124,10 @@ pub enum UndoError {
         interrupted: String,
         /// Describes the changes of this undo.
         requested: String,
-        /// The command that takes the interrupted undo back, as the end of a sentence.
+        /// The end of the message, with the command that takes the interrupted undo back. May be empty.
         take_back: String,
     },
-    /// The binlogs have no changes of the undo to take back.
+    /// The binlogs contain no changes made by the undo that `-of-undo` names.
     #[error(
         "these binlogs have no changes of the undo {id}. Check the ID and -start, and read the binlogs of the database that this undo changed"
     )]
@@ -144,7 +144,7 @@ pub enum UndoError {
         /// The value of `-txn`.
         ts: u64,
     },
-    /// From the same binlogs, reparo would now make other changes than at the start of the interrupted undo.
+    /// The resumed undo planned different changes than the interrupted run, although it read the same binlogs.
     #[error(
         "the changes to undo are not the same as at the start. Use the same version of reparo, the same -memory and the same -overwrite"
     )]
@@ -157,10 +157,10 @@ pub enum UndoError {
     TooManyExchanges {
         /// As `db.table`.
         table: String,
-        /// The rows may have this size.
+        /// The limit on the total size of these rows.
         limit: ByteSize,
     },
-    /// The undo would delete and insert again rows with values that it does not know.
+    /// The undo would delete and reinsert rows, and so lose the values of columns that the binlogs lack.
     #[error(
         "{table} has columns that the binlogs do not know: {columns}. The undo would delete rows there and insert them again, and so lose these values. If \
          the columns are new, start the undo anew with -restart. Otherwise undo the rows of this table by hand"
@@ -171,7 +171,8 @@ pub enum UndoError {
         /// The names of the columns.
         columns: String,
     },
-    /// Another reparo has continued this undo, or has started another one. Or the database has lost committed transactions, as after a failover.
+    /// Another reparo has continued this undo, or has started another one. Or the database has lost committed
+    /// transactions, as after a failover.
     #[error(
         "another reparo has taken over, or the database has lost its last transactions in a crash. If another reparo runs, wait until it ends"
     )]

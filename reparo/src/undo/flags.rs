@@ -27,7 +27,7 @@ struct UndoFlags {
 /// Turns the flags into settings.
 ///
 /// # Errors
-/// [`Error::Config`] if flags contradict each other, or if the undo would take back everything there is.
+/// [`Error::Config`] if flags contradict each other, or if an undo in a database has no start, `-txn` or `-where`.
 pub(crate) fn settings(
     values: &Value,
     range: &RangeFlags,
@@ -91,7 +91,7 @@ pub(crate) fn settings(
     Ok(settings)
 }
 
-/// Returns the database to change. None: SQL is written.
+/// Returns the database to change, or `None` if the undo writes a SQL script.
 fn database(
     destination: &DestinationFlags,
     env: impl Fn(&str) -> Option<String>,

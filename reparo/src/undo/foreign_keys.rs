@@ -1,5 +1,5 @@
-//! Notes which foreign keys an undo may break. The undo does not check them, because its statements run in another order than the changes that they
-//! undo.
+//! Reports the foreign keys that an undo may violate. The undo does not enforce them, because it does not change the
+//! rows in their original order.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,9 @@
 //! `reparo undo`: undoes changes that the user selects by range, table, transaction or condition.
 //!
-//! Every row with selected changes gets back the values that it had before the first of them. Reparo also reads the binlogs after the range: if a row
-//! changed again there, this is a conflict. The report names it, and the row stays as it is, unless the user asks otherwise. Every statement contains
-//! the values that the row should have now, so it never overwrites a change that is in no binlog.
+//! Each affected row is reset to its values before the first selected change. Reparo also reads the binlogs after the
+//! range. A row that changed again there is a conflict: the report lists it, and by default the row is left unchanged.
+//! Every statement is guarded by the row's expected current values, so it never overwrites a change that the binlogs do
+//! not show.
 
 mod builder;
 mod database;
@@ -51,11 +52,12 @@ use crate::error::Error;
 use crate::read_events::read_events;
 use crate::text;
 
-/// Reads the selected changes and all later ones. Then writes SQL that undoes the selected ones, or undoes them in a database.
+/// Reads the selected changes and all later ones. Then writes SQL that undoes the selected ones, or undoes them in a
+/// database.
 ///
 /// # Errors
-/// [`Error`] if the binlogs cannot be read. With a database, always an [`UndoError`] that says what has changed. When SQL is written, conflicts are only
-/// in the report.
+/// [`Error`] if the binlogs cannot be read. An undo in a database always fails with an [`UndoError`] that says what has
+/// changed. When writing a SQL script, conflicts are not errors: they only appear in the report.
 pub async fn undo(settings: &UndoSettings, shutdown: impl Future<Output = ()>) -> Result<UndoReport, Error> {
     Box::pin(undo_with_log(settings, shutdown, &mut ActionLog::new(None))).await
 }
@@ -84,7 +86,7 @@ pub(crate) async fn undo_with_log(
     let selected = read_changes(settings, &range_settings, resumed_conflicts_through, shutdown.as_mut());
     let SelectedChanges { plan, range, cluster } = Box::pin(selected).await.map_err(|e| undo.explain(e))?;
     undo.compare_clusters(cluster, &settings.range.cluster.tls).await;
-    // The user has accepted the conflicts of an interrupted undo when it started.
+    // When resuming, the user already accepted the conflicts at the start of the interrupted run.
     let accepts_conflicts = settings.skip_conflicts || resumed_conflicts_through.is_some();
     if plan.report().conflict_count > 0 && !accepts_conflicts {
         return Err(UndoError::Conflicts { report: plan.report().to_string() }.into());
@@ -102,7 +104,8 @@ struct SelectedChanges {
     cluster: ClusterId,
 }
 
-/// Reads `range_settings`, and all later binlogs up to `conflicts_through`. None: those that the settings name.
+/// Reads the range of `range_settings`, and all later binlogs up to `conflicts_through`. If that is `None`, uses
+/// `settings.conflicts_through`, or else reads up to the newest binlog.
 async fn read_changes(
     settings: &UndoSettings,
     range_settings: &RangeSettings,
@@ -115,7 +118,8 @@ async fn read_changes(
         .or(settings.conflicts_through)
         .unwrap_or_else(|| feed.newest_commit_ts())
         .max(checked_range.range.through);
-    // If binlogs at the start are purged, `checked_range.range` begins later. Check from the requested start, so that the report lists them as a gap.
+    // If binlogs at the start are purged, `checked_range.range` begins later. Check from the requested start, so that
+    // the report lists them as a gap.
     let after = checked_range.requested_range.after.min(checked_range.range.after);
     let (range, gaps) = feed.check(Range { after, through }, settings.range.allow_gaps)?;
     feed.wait_for_watermark(range.through).await?;

@@ -1,5 +1,5 @@
-//! Undoes all changes in one transaction. It also saves in the undo table that it is complete. So after a lost connection, it is clear whether the
-//! transaction is committed.
+//! Undoes all changes in one transaction. The same transaction marks the undo as finished in the undo table. So after a
+//! lost connection, that table shows whether the commit succeeded.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -16,7 +16,8 @@ use crate::error::Error;
 
 const MAX_WAITING_ROWS: usize = 256;
 
-/// Makes all changes, and commits them if each row was as expected. Afterwards, `undo` says what is committed, also after an error.
+/// Applies all changes, and commits if every row was as expected. On return, `undo` reflects what is committed, even
+/// after an error.
 pub(super) async fn write(
     plan: UndoPlan,
     table: &mut UndoTable,
@@ -46,7 +47,7 @@ pub(super) async fn write(
                 run_statement(&mut table.session, &change, &statement).await?;
             }
         }
-        // After a panic, some changes are missing.
+        // If the thread panicked, some changes were never sent, so do not commit.
         sender_thread.await.map_err(|_| Error::ReaderPanicked { position })?;
         table.commit_part(undo, &after).await
     };
@@ -58,7 +59,7 @@ pub(super) async fn write(
     match written {
         None => table.settle_after_signal(undo).await,
         Some(Err(error)) => {
-            // If the database does not answer, `undo.unconfirmed` says what is not known.
+            // If the database does not answer, `undo.unconfirmed` keeps the number of rows whose commit is uncertain.
             let _ = table.settle(undo).await;
             if undo.is_finished() { Ok(()) } else { Err(error) }
         }

@@ -12,11 +12,12 @@ use super::report::{Conflict, UndoReport};
 use super::unique_values::unique_value_changes;
 use crate::error::Error;
 
-/// Checks the rows whose changes are not done yet, and returns the plan. With `skip_conflicts`, adds rows that cannot be undone to the report.
+/// Checks the rows whose changes are not done yet, and returns the plan. With `skip_conflicts`, adds rows that cannot
+/// be undone to the report.
 ///
 /// # Errors
-/// Unless `skip_conflicts`: [`UndoError::RowChanged`] for the first row that somebody has changed, and [`UndoError::UniqueValueTaken`] for the first one that
-/// needs a unique value of another row.
+/// Without `skip_conflicts`, fails with [`UndoError::RowChanged`] at the first row that somebody has changed, or with
+/// [`UndoError::UniqueValueTaken`] at the first row that needs a unique value held by another row.
 pub(super) async fn check_plan(
     mut plan: PartPlan,
     session: &mut Session,
@@ -50,7 +51,7 @@ pub(super) async fn check_plan(
     if taken_values.is_empty() {
         return Ok(plan);
     }
-    // Rows of the undo itself lose these values before other rows get them.
+    // Ignore values that the undo itself frees before it gives them to other rows.
     plan.for_each(done, |_, change| {
         for lost in unique_value_changes(&change).iter().filter_map(|value| value.lost) {
             taken_values.remove(&lost);
@@ -73,7 +74,7 @@ pub(super) async fn check_plan(
     Ok(plan)
 }
 
-/// Adds the hashes of unique values that rows of the chunk should get, but other rows have.
+/// Finds the unique values that rows of `chunk` need but other rows hold, and adds their hashes to `taken_values`.
 async fn add_taken_values(
     session: &mut Session,
     chunk: &[GuardedChange],
@@ -82,7 +83,8 @@ async fn add_taken_values(
     let Some(table) = chunk.first().map(|change| &change.table) else { return Ok(()) };
     let changes: Vec<_> = chunk.iter().map(|change| (change, unique_value_changes(change))).collect();
     for (position, index) in table.table.indexes.iter().enumerate() {
-        // The server would search the whole table for a prefix. It finds these conflicts when the row changes.
+        // Skip prefix indexes, because the check would need a full table scan. The server reports such a conflict
+        // later, when the undo changes the row.
         if index.columns.iter().any(|column| column.prefix.is_some()) {
             continue;
         }

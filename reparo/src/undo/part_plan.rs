@@ -1,7 +1,9 @@
-//! The order in which an undo in parts changes the rows. It is the same each time, so the number of rows that are done says where to resume.
+//! The order in which an undo in parts (`-batch`) changes the rows. The order is deterministic, so the count of
+//! finished rows is enough to resume.
 //!
-//! Each row changes once, in one transaction. So at every moment, a row is either undone, or as it was before the undo. Rows are told
-//! apart by their key: if the mistake changed a key, the undo deletes one row, and inserts the other one at its end.
+//! Each row changes once, in one transaction. So at any moment, a row is either fully undone or untouched. A row is
+//! identified by its key. If the mistake changed a key, the undo deletes the row with the new key, and inserts the row
+//! with the old key in its last step.
 
 use std::collections::HashSet;
 
@@ -20,13 +22,14 @@ use crate::net_changes::codec::row_size;
 /// Rows that exchange unique values must fit into memory, and into one transaction.
 const MAX_EXCHANGE_BYTES: usize = 32 << 20;
 
-/// The steps of an undo in parts, in their order. The deletes come first, so that their unique values are free for the other rows.
+/// The steps of an undo in parts, in their order. The deletes come first, so that their unique values are free for the
+/// other rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Delete,
     Update,
-    /// Updates that give a row a unique value that another row must lose first, for example if two rows swap their positions. All these rows change in
-    /// one transaction: first they are deleted, then inserted again.
+    /// Updates that need a unique value which another update must free first, for example if two rows swap their
+    /// values. One transaction deletes all these rows and then reinserts them.
     Exchange,
     Insert,
 }
@@ -42,7 +45,7 @@ impl StepRows {
         self.0.iter().sum()
     }
 
-    /// Describes the changes after the first `done`, as a sentence. Empty: there are none.
+    /// Returns a sentence about the changes that remain after `done` rows, or an empty string if none remain.
     pub(super) fn rest_text(&self, done: u64) -> String {
         let mut done_left = done;
         let [deletes, updates, exchanges, inserts] = self.0.map(|rows| {
@@ -71,7 +74,7 @@ impl StepRows {
 #[derive(Debug)]
 pub(super) struct PartPlan {
     plan: UndoPlan,
-    /// Hashes of the unique values that rows lose by an update.
+    /// Hashes of the unique values that updates free.
     lost_values: HashSet<u64>,
     /// The tables with rows of [`Step::Exchange`].
     pub(super) exchanging_tables: Vec<TableRef>,
@@ -81,7 +84,8 @@ pub(super) struct PartPlan {
 }
 
 impl PartPlan {
-    /// Sorts the changes of the plan into steps. `is_limited`: the rows of [`Step::Exchange`] must fit into one part.
+    /// Assigns each change of the plan to a step. If `is_limited`, the rows of [`Step::Exchange`] must fit into one
+    /// part.
     ///
     /// # Errors
     /// [`UndoError::TooManyExchanges`] if they do not fit.
@@ -129,7 +133,7 @@ impl PartPlan {
     ) -> Result<(), Error> {
         let mut position = 0;
         for (step, rows) in STEPS.into_iter().zip(self.rows.0) {
-            // Each step reads all rows.
+            // Each step scans the whole plan, so skip the steps that are empty or done.
             if rows == 0 || position + rows <= done {
                 position += rows;
                 continue;
@@ -148,7 +152,7 @@ impl PartPlan {
     }
 }
 
-/// Calls `each` for the whole change of every row.
+/// Calls `each` once per row, with a single change from the row's current values to the wanted ones.
 fn for_each_change(
     plan: &mut UndoPlan,
     mut each: impl FnMut(GuardedChange) -> Result<(), Error>,
@@ -156,7 +160,7 @@ fn for_each_change(
     plan.for_each_row(|changes| {
         let mut changes = changes.into_iter();
         let Some(mut change) = changes.next() else { return Ok(()) };
-        // An undo in one transaction may delete the row and insert it again.
+        // The plan may have a delete and a reinsert for this row. Merge them into one update.
         if let Some(insertion) = changes.next() {
             change.wanted = insertion.wanted;
         }

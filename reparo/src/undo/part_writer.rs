@@ -1,4 +1,5 @@
-//! Commits an undo in parts. Each part is a transaction that also saves the progress, so a part is never lost or repeated.
+//! Commits an undo in parts. Each part is a transaction that also saves the progress, so a part is never lost or
+//! repeated.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::pin::Pin;
@@ -20,9 +21,9 @@ use crate::error::Error;
 
 /// A part ends at this size, even if it has fewer rows than `-batch` allows.
 const MAX_PART_BYTES: usize = 16 << 20;
-/// Send statements together up to this size.
+/// The maximum size of a multi-statement query.
 const MAX_QUERY_BYTES: usize = 512 << 10;
-/// Attempts to commit a part, for example after a deadlock.
+/// The maximum number of attempts to commit a part. An attempt can fail because of a deadlock, for example.
 const MAX_ATTEMPTS: u32 = 5;
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
@@ -31,7 +32,8 @@ const LOG_INTERVAL: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 struct PlannedChange {
     change: GuardedChange,
-    /// Two statements if the row is deleted and inserted again, otherwise at most one. All first statements of a part run before the second ones.
+    /// A delete and an insert if the row is reinserted, otherwise at most one statement. A part runs the first
+    /// statement of every change before it runs any second statement.
     statements: Vec<GuardedStatement>,
 }
 
@@ -48,7 +50,7 @@ impl PlannedChange {
     }
 }
 
-/// Returns the statements of a part in the order in which they run, with the positions of the changes.
+/// Returns the statements of a part in execution order, each with the index of its change in `part`.
 fn ordered_statements(part: &[PlannedChange]) -> impl Iterator<Item = (usize, &GuardedStatement)> {
     let of_round = |round| {
         part.iter()
@@ -102,7 +104,8 @@ pub(super) struct PartWriter {
 }
 
 impl PartWriter {
-    /// Commits all changes that are not done yet, until `shutdown` completes. Afterwards, `undo` says what is committed, also after an error.
+    /// Commits the remaining changes. Stops early if `shutdown` completes. On return, `self.undo` reflects what is
+    /// committed, even after an error.
     pub(super) async fn write_all(
         &mut self,
         plan: PartPlan,
@@ -147,7 +150,8 @@ impl PartWriter {
         Ok(())
     }
 
-    /// Commits a part. Tries again after errors such as a deadlock. This is safe, because the same transaction saves the progress.
+    /// Commits a part. Tries again after errors such as a deadlock. This is safe, because the same transaction saves
+    /// the progress.
     async fn commit(&mut self, mut part: Vec<PlannedChange>) -> Result<(), Error> {
         let (before, mut skipped) = (self.undo.done, self.undo.skipped);
         let done = before + row_count(&part);
@@ -192,7 +196,7 @@ impl PartWriter {
         }
     }
 
-    /// Commits a part and the progress `after` it.
+    /// Commits a part, and saves `after` as the new progress in the same transaction.
     async fn try_commit(&mut self, part: &[PlannedChange], after: &UndoProgress) -> Result<(), Error> {
         self.table.begin_part(&self.undo, after).await?;
         let (mut query, mut expected) = (String::new(), 0);
@@ -203,7 +207,7 @@ impl PartWriter {
             if statements.peek().is_some_and(|next| query.len() + next.sql.len() <= MAX_QUERY_BYTES) {
                 continue;
             }
-            // No statement changes more rows than it should, so the sum is only right if each number is.
+            // No statement can change more rows than expected. So if the total matches, every statement matched.
             let result = self.table.session.execute(&query).await;
             check_result(result, expected, &query, || format!("one of {expected} rows"))?;
             (query, expected) = (String::new(), 0);
@@ -211,8 +215,8 @@ impl PartWriter {
         self.table.commit_part(&mut self.undo, after).await
     }
 
-    /// Tries the changes of a part one by one, and rolls back. Returns the errors of those that conflict with somebody else's changes, by their
-    /// positions.
+    /// Tries the changes of a part one by one, and rolls back. Returns an error for each change that conflicts with
+    /// somebody else's write, by its index in `part`.
     async fn find_conflicts(&mut self, part: &[PlannedChange]) -> Result<BTreeMap<usize, Error>, Error> {
         let session = &mut self.table.session;
         session.execute(BEGIN_SQL).await.map_err(|source| UndoError::StatementFailed { source })?;
@@ -264,12 +268,13 @@ fn may_succeed_later(error: &Error) -> bool {
         Error::Undo(UndoError::StatementFailed { source } | UndoError::Table { source }) => {
             source.is_retryable()
         }
-        // The row was as expected when it was tried alone, so it changes at this moment.
+        // The conflict disappeared when the rows were tried one by one, so somebody is changing the row right now.
         error => is_conflict(error),
     }
 }
 
-/// Adds the rows that wait for the unique values of `blocked` rows: these stay as they are, and so keep their values.
+/// Extends `blocked` with all rows that need a unique value of a blocked row, transitively. A blocked row is not
+/// changed, so it never frees its values.
 fn with_rows_that_wait(part: &[PlannedChange], mut blocked: HashSet<usize>) -> HashSet<usize> {
     let values: Vec<_> = part.iter().map(|planned| unique_value_changes(&planned.change)).collect();
     let mut waiting_rows: HashMap<u64, usize> = HashMap::new();

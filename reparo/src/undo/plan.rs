@@ -76,12 +76,13 @@ impl UndoPlan {
         &self.reinserted_tables
     }
 
-    /// Whether a second undo could insert rows once more, because no key prevents this.
+    /// Whether the undo inserts rows into a keyless table. Running it twice would duplicate these rows.
     pub(super) fn inserts_keyless_rows(&self) -> bool {
         self.inserts_keyless_rows
     }
 
-    /// Calls `each` once for every row, with the changes that [`UndoPlan::for_each_change`] makes to it. The order is the same each time.
+    /// Calls `each` once for every row, with the changes that [`UndoPlan::for_each_change`] makes to it. The order is
+    /// the same each time.
     pub(super) fn for_each_row(
         &mut self,
         mut each: impl FnMut(Vec<GuardedChange>) -> Result<(), Error>,
@@ -93,7 +94,8 @@ impl UndoPlan {
         })
     }
 
-    /// Calls `each` for every change of a row: first the deletes, then the updates, then the inserts. So no row gets a key that another row still has.
+    /// Calls `each` for every change of a row: first the deletes, then the updates, then the inserts. So no row gets a
+    /// key that another row still has.
     pub(crate) fn for_each_change(
         &mut self,
         mut each: impl FnMut(&NetChange, GuardedChange) -> Result<(), Error>,
@@ -113,7 +115,8 @@ impl UndoPlan {
         Ok(())
     }
 
-    /// Calls `each` for every row of a keyed table that the selected changes left as it was before them. The undo does not touch these rows.
+    /// Calls `each` for every row of a keyed table whose changes cancel out, and that still exists. The undo does not
+    /// touch these rows.
     pub(crate) fn for_each_unchanged_row(
         &mut self,
         mut each: impl FnMut(&TableRef, Row) -> Result<(), Error>,

@@ -11,7 +11,7 @@ const LARGE_CHANGES: u64 = 1_000_000;
 /// Warn above this many bytes in one transaction. By default, TiDB before version 6.5 refuses more.
 const LARGE_BYTES: u64 = 100 << 20;
 
-/// How many changes of rows an undo makes, and how large they are.
+/// The number and the total size of an undo's row changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct PlanSize {
     deletes: u64,

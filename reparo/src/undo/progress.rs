@@ -1,4 +1,4 @@
-//! How far an undo in a database has come, and what it says about this when it stops.
+//! The progress of an undo in a database, and the messages that describe it when the undo stops.
 
 use std::fmt::Write as _;
 
@@ -16,9 +16,9 @@ pub(super) struct UndoProgress {
     pub(super) selection: String,
     /// The end of the range with the changes to undo, inclusive.
     pub(super) through: CommitTs,
-    /// Conflicting later changes are known up to here.
+    /// Later changes were checked for conflicts up to this commit_ts.
     pub(super) conflicts_through: CommitTs,
-    /// Identifies the row changes of the undo, and their order. Empty: the undo has only one transaction.
+    /// A hash of the undo's row changes and their order. Empty if the undo runs in one transaction.
     pub(super) plan_digest: String,
     /// The number of rows to change. Each copy of a keyless row counts.
     pub(super) total: u64,
@@ -28,7 +28,7 @@ pub(super) struct UndoProgress {
     pub(super) skipped: u64,
     /// The command that takes this undo back. Empty: the pumps do not receive the binlogs of this database.
     pub(super) take_back: String,
-    /// How many rows were committed without an answer from the database. The table does not contain this.
+    /// The number of rows whose COMMIT was sent but not confirmed. Not stored in the undo table.
     pub(super) unconfirmed: u64,
 }
 
@@ -37,7 +37,8 @@ impl UndoProgress {
         self.done == self.total
     }
 
-    /// Says how to take the undo back, as the end of a sentence in an error. `conjunction` precedes it.
+    /// Returns the end of an error message: `conjunction`, and then how to take the undo back. Empty if it cannot be
+    /// taken back.
     pub(super) fn take_back_text(&self, conjunction: &str) -> String {
         if self.take_back.is_empty() {
             return String::new();
@@ -45,7 +46,8 @@ impl UndoProgress {
         format!("{conjunction} take back what is done: {}", self.take_back)
     }
 
-    /// Adds to an error what the undo has changed. `rest` describes the changes that are not done. It is a sentence, or empty.
+    /// Wraps `error` with a description of what the undo has changed. `rest` is a sentence about the remaining changes,
+    /// or empty.
     pub(super) fn explain(&self, error: Error, rest: &str) -> Error {
         if self.done == 0 && self.unconfirmed == 0 {
             return nothing_changed(error);
@@ -75,14 +77,14 @@ impl UndoProgress {
     }
 }
 
-/// Describes the selection of an undo for people: with times instead of the TSOs of the range.
+/// Formats the selection of an undo for display: replaces the TSOs of the range with local times.
 pub(super) fn selection_text(selection: &str) -> String {
     let mut parts: Vec<String> = selection.splitn(3, ", ").map(str::to_owned).collect();
     for part in parts.iter_mut().take(2) {
         let (word, number) = part.split_once(' ').unwrap_or_default();
         *part = match (word, number.parse().map(Ts::new)) {
             ("after", Ok(Ts::ZERO)) => "from the beginning".to_owned(),
-            // The start that the user gave is one higher.
+            // `after` is exclusive, so the start that the user gave is the next TSO.
             ("after", Ok(after)) => format!("from {}", local_time(after.next())),
             ("through", Ok(through)) => format!("to {}", local_time(through)),
             _ => continue,
@@ -91,10 +93,10 @@ pub(super) fn selection_text(selection: &str) -> String {
     parts.join(", ")
 }
 
-/// Adds to an error that the undo has changed nothing.
+/// Wraps `error` to say that the undo has changed nothing.
 pub(super) fn nothing_changed(error: Error) -> Error {
     match error {
-        // This error begins with a report, and says it at the end.
+        // This error already says "nothing was changed", after its report.
         Error::Undo(UndoError::Conflicts { .. }) => error,
         error => UndoError::NothingChanged { source: Box::new(error) }.into(),
     }

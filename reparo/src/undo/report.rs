@@ -14,7 +14,8 @@ use crate::row_text::key_text;
 
 const MAX_LINES: usize = 100;
 
-/// A row that other transactions have changed after the change to undo, or that needs a unique value of another row.
+/// A row that cannot be undone safely: other transactions changed it later, or another row holds a unique value that it
+/// needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Conflict {
     /// The table and the key.
@@ -33,13 +34,13 @@ impl Conflict {
         Conflict { row: format!("{}.{} {key}", table.schema, table.table.name), history: history.to_owned() }
     }
 
-    /// The unique value of another row causes the conflict.
+    /// Converts the conflict to an error. Use this only if another row holds a needed unique value.
     pub(super) fn into_error(self) -> UndoError {
         UndoError::UniqueValueTaken { row: self.row, reason: self.history }
     }
 }
 
-/// A table whose rows were deleted without binlogs of them. Only a restore brings them back.
+/// A table that lost rows through a DDL, so the binlogs do not contain these rows. Only a restore brings them back.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Loss {
     /// As `db.table`.
@@ -57,17 +58,19 @@ pub struct UndoReport {
     pub range: Range,
     /// Accepted gaps between the start of the range and `conflicts_through`. Changes in them are not known.
     pub gaps: Vec<SourceGap>,
-    /// Conflicting later changes are known up to here.
+    /// Later changes were checked for conflicts up to this commit_ts.
     pub conflicts_through: CommitTs,
     /// The number of changes to undo.
     pub selected_changes: u64,
-    /// When the first one of them was committed. None: there are none.
+    /// The commit_ts of the first selected change. `None` if no change is selected.
     pub first_selected: Option<CommitTs>,
-    /// When the last one of them was committed.
+    /// The commit_ts of the last selected change.
     pub last_selected: CommitTs,
-    /// The rows that the undo inserts, updates and deletes, by `db.table`. After an undo in a database, the rows that it has changed.
+    /// The rows that the undo inserts, updates and deletes, by `db.table`. After an undo in a database, the rows that
+    /// it has changed.
     pub tables: BTreeMap<String, RowCounts>,
-    /// The number of rows in `tables` that were skipped before the undo was interrupted, because somebody else had changed them.
+    /// The number of rows in `tables` that were skipped before the undo was interrupted, because somebody else had
+    /// changed them.
     pub skipped_before: u64,
     /// The number of rows that already have their earlier values.
     pub unchanged_rows: u64,
@@ -77,15 +80,16 @@ pub struct UndoReport {
     pub conflict_count: u64,
     /// The number of rows that cannot be undone, by reason.
     pub impossible_rows: BTreeMap<String, u64>,
-    /// Tables whose rows were deleted without binlogs of them.
+    /// Tables that lost rows through a DDL. The binlogs do not contain these rows.
     pub losses: Vec<Loss>,
     /// DDL statements in the range. They are not undone.
     pub ddls: Vec<String>,
     /// Further notes.
     pub notes: Vec<String>,
-    /// A restore to the moment before this TSO brings back rows that the undo cannot. None: the time of the mistake is not known.
+    /// Rows that the undo cannot bring back need a restore to just before this TSO. `None` if the time of the mistake
+    /// is unknown.
     pub restore_before: Option<CommitTs>,
-    /// The command that takes this undo back. Only known after an undo in the TiDB that the binlogs come from.
+    /// The command that takes this undo back. Only set after an undo in the source cluster.
     pub take_back: Option<String>,
     pub(super) source_flags: SourceFlags,
     /// The undo has changed the database.
@@ -119,7 +123,7 @@ impl UndoReport {
         }
     }
 
-    /// Returns the counts of a table, to change them.
+    /// Returns the row counts of `table`, and creates them if needed.
     pub(super) fn table_rows(&mut self, table: &TableRef) -> &mut RowCounts {
         self.tables.entry(format!("{}.{}", table.schema, table.table.name)).or_default()
     }
@@ -129,7 +133,7 @@ impl UndoReport {
         self.tables.values().map(RowCounts::total).sum()
     }
 
-    /// Notes that the undo does not change this row.
+    /// Records that the undo skips this row: removes it from the row counts, and lists it as a conflict.
     pub(super) fn skip(&mut self, change: &GuardedChange, reason: &str) {
         let rows = self.table_rows(&change.table);
         let count = match (&change.expected, &change.wanted) {
@@ -141,13 +145,13 @@ impl UndoReport {
         self.add_conflict(Conflict::of_change(change, reason));
     }
 
-    /// Notes that the undo has skipped rows before it was interrupted. Their tables are not known any more.
+    /// Records how many rows the interrupted run skipped. Only their number was saved, not their tables.
     pub(super) fn add_skipped_before(&mut self, rows: u64) {
         self.skipped_before = rows;
         self.conflict_count += rows;
     }
 
-    /// Notes that the undo has changed the database. `take_back` is the command that takes it back. Empty: there is none.
+    /// Marks the undo as committed. `take_back` is the command that takes it back, or empty if there is none.
     pub(super) fn finish(&mut self, take_back: String) {
         self.is_committed = true;
         self.take_back = Some(take_back).filter(|command| !command.is_empty());

@@ -6,13 +6,14 @@ use super::error::UndoError;
 use super::report::Conflict;
 use crate::error::Error;
 
-/// Why a row keeps its values.
+/// The reason given when a duplicate key prevents the undo of a row.
 pub(super) const VALUE_TAKEN: &str = "a row with its key or one of its unique values exists already";
 
 /// Runs the statement of one row.
 ///
 /// # Errors
-/// [`UndoError::RowChanged`] and [`UndoError::UniqueValueTaken`] if somebody else's changes are the cause, otherwise [`UndoError::StatementFailed`].
+/// [`UndoError::RowChanged`] and [`UndoError::UniqueValueTaken`] if somebody else's changes are the cause, otherwise
+/// [`UndoError::StatementFailed`].
 pub(super) async fn run_statement(
     session: &mut Session,
     change: &GuardedChange,
@@ -22,7 +23,7 @@ pub(super) async fn run_statement(
     check_result(result, *changed_rows, sql, || Conflict::of_change(change, VALUE_TAKEN).row)
 }
 
-/// Makes an error of the result of `sql`, unless it has changed `expected` rows. `row` names the row.
+/// Fails unless `sql` succeeded and changed exactly `expected` rows. `row` names the row in the error.
 pub(super) fn check_result(
     result: Result<u64, binlog_sink::Error>,
     expected: u64,

@@ -11,7 +11,8 @@ use crate::net_changes::codec::row_size;
 use crate::net_changes::{Image, NetChange, TableVersions};
 use crate::row_text::key_text;
 
-/// The kinds of statements, in the order in which they run. Deletes come first, so that their keys are free for the others.
+/// The kinds of statements, in the order in which they run. Deletes come first, so that their keys are free for the
+/// others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
     Delete,
@@ -66,7 +67,8 @@ pub(super) fn action(
         let copies = net.added_copies.unsigned_abs();
         return match net.added_copies {
             0 => Action::Keep,
-            // Nobody can tell whether the deleted copies are those that the undo should delete.
+            // Copies are indistinguishable, so the later deletes may have removed the very copies that the undo would
+            // delete.
             1.. if net.later_unselected.copies < 0 && !overwrite_conflicts => {
                 conflict("other transactions have deleted copies of it since".to_owned())
             }
@@ -104,8 +106,8 @@ pub(super) fn action(
     Action::Undo(match (expected, wanted) {
         (expected @ Some(_), None) => vec![change(Phase::Delete, expected, None, 1)],
         (None, wanted) => vec![change(Phase::Insert, None, wanted, 1)],
-        // The row gets back a unique value that another row may still have, until that row is undone. So delete this row first, and insert it at the
-        // end. Columns that were added later keep their values.
+        // The restored unique value may still belong to another row, until that row is undone. So delete this row in
+        // the first phase, and reinsert it in the last. Columns that were added later keep their values.
         (Some(expected), Some(wanted)) if changes_unique_key(&table.table, &expected, &wanted) => {
             let wanted =
                 wanted.into_iter().zip(&expected).map(|(old, now)| old.or_else(|| now.clone())).collect();
@@ -115,8 +117,8 @@ pub(super) fn action(
     })
 }
 
-/// Whether a unique value other than the primary key differs between two images of a row. False if some values of `expected` are not known, because
-/// then the row cannot be deleted and inserted again.
+/// Whether a unique value other than the primary key differs between two images of a row. False if some values of
+/// `expected` are not known, because then the row cannot be deleted and inserted again.
 pub(crate) fn changes_unique_key(table: &Table, expected: &Row, wanted: &Row) -> bool {
     let is_known = |(column, definition): (usize, &Column)| {
         !definition.is_writable() || expected.get(column).is_some_and(Option::is_some)
@@ -132,10 +134,11 @@ pub(crate) fn changes_unique_key(table: &Table, expected: &Row, wanted: &Row) ->
     table.columns.iter().enumerate().all(is_known) && unique_columns.any(changes)
 }
 
-/// An INSERT of many copies of a row ends at about this length, because servers refuse longer statements.
+/// The approximate size limit for an INSERT of many copies of a row. Servers reject statements that are too long.
 const MAX_INSERT_BYTES: usize = 512 << 10;
 
-/// Calls `each` for the change, or several times with a part of its copies: at most `max_copies`, and not too many for one statement.
+/// Splits `change` into pieces of at most `max_copies` copies that each fit into one statement. Calls `each` for every
+/// piece.
 pub(super) fn split_copies(
     mut change: GuardedChange,
     max_copies: u64,

@@ -1,8 +1,9 @@
 //! Writes an undo as a SQL script for MySQL, MariaDB and TiDB.
 //!
-//! The script must commit only if each statement has found its row, also if the client continues after an error, as `source` does in an interactive
-//! `mysql`. No server has a conditional COMMIT outside of procedures, and TiDB has no procedures. So the script commits by `SET autocommit = 'ON'`, and
-//! sets an explanation instead if a row was missing. No server accepts that, and all show it in their error.
+//! The script must commit only if every statement found its row. This must hold even if the client continues after
+//! errors, as `source` does in an interactive `mysql`. A conditional COMMIT needs a stored procedure, and TiDB has
+//! none. So the script commits with `SET autocommit = 'ON'`. If a row was missing, it assigns an error text to
+//! `autocommit` instead. Every server rejects that value, and quotes it in its error message.
 
 use std::io::{self, Write};
 
@@ -15,14 +16,14 @@ use super::rows::split_copies;
 use crate::error::Error;
 use crate::net_changes::NetChange;
 
-/// The parts of the explanation before and after the name of a row. Servers show at most 200 characters of it.
+/// The error text before and after the name of the missing row. Servers show at most 200 characters of the whole text.
 const EXPLANATION: [&str; 2] = [
     "Nothing was changed: ",
     " is not as in the binlogs. Run reparo undo again, or read the first lines of this script",
 ];
 const MAX_ROW_NAME: usize = 80;
 
-/// Writes the script. `path` is the name of the output for errors.
+/// Writes the script to `out`. `path` is only used in errors.
 ///
 /// # Errors
 /// If the output cannot be written, or temporary files cannot be read.
@@ -82,7 +83,7 @@ fn write_end(rows: u64, out: &mut dyn Write) -> io::Result<()> {
     out.flush()
 }
 
-/// Names a row as a SQL text.
+/// Returns the row's table and key as a SQL string literal, truncated if it is long.
 fn row_name(change: &GuardedChange) -> String {
     let mut name = Conflict::of_change(change, "").row;
     if let Some((end, _)) = name.char_indices().nth(MAX_ROW_NAME) {

@@ -18,7 +18,7 @@ pub struct UndoSettings {
     pub transaction: Option<u64>,
     /// Undo only changes of rows for which this is true.
     pub condition: Option<Condition>,
-    /// The database to change. None: SQL is written.
+    /// The database to change. `None`: write a SQL script instead.
     pub database: Option<Destination>,
     /// The new file for the SQL. Empty: stdout.
     pub script_path: PathBuf,
@@ -26,13 +26,13 @@ pub struct UndoSettings {
     pub dry_run: bool,
     /// Also undo rows that changed again later.
     pub overwrite_conflicts: bool,
-    /// Change the database even if there are conflicts, but not the rows that changed again later.
+    /// If there are conflicts, skip the conflicting rows and undo the others.
     pub skip_conflicts: bool,
     /// Look for conflicting later changes up to here. None: up to the newest binlog.
     pub conflicts_through: Option<CommitTs>,
     /// Commit in the database after this many rows. None: one transaction.
     pub batch_rows: Option<usize>,
-    /// Start although another undo is incomplete in the database, or the same one has run there before.
+    /// Start even if the database has an incomplete undo, or if the same undo has already run there.
     pub restart: bool,
     /// Undo only the changes that the undo with this id made in the database.
     pub undo_id: Option<String>,

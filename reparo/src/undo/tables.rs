@@ -1,4 +1,4 @@
-//! Follows the tables of the selected changes to their present definitions.
+//! Tracks the tables with selected changes through later DDLs, up to their current definitions.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -15,7 +15,8 @@ struct FollowedTable {
     /// The table's version at the first selected change.
     first_version: TableVersion,
     present_version: TableRef,
-    /// The session time zone of the DDL that converted TIMESTAMPs to or from another type. Outer None: no DDL did. Inner None: UTC.
+    /// The session time zone of the DDL that converted a column to or from TIMESTAMP. `None`: there was no such DDL.
+    /// `Some(None)`: UTC.
     conversion_zone: Option<Option<Zone>>,
     /// The reason why the table's rows cannot be undone. None: they can.
     loss_reason: Option<String>,
@@ -25,19 +26,20 @@ struct FollowedTable {
 #[derive(Debug, Default)]
 pub(crate) struct FollowedTables {
     tables: HashMap<TableId, FollowedTable>,
-    /// Convert rows of a version to the present one. None: the conversion is not possible.
+    /// For each table version, the projection of its rows to the current version. `None`: they cannot be converted.
     projections: HashMap<VersionId, Option<Projection>>,
     /// Whether keyless tables can still be followed after their columns have changed.
     follows_altered_keyless: bool,
 }
 
 impl FollowedTables {
-    /// Also follows keyless tables whose columns change. The caller must count their rows under the present version.
+    /// Creates an instance that keeps following a keyless table after its columns change. The caller must convert such
+    /// rows to the current version before it counts their copies.
     pub(crate) fn with_keyless_rows() -> Self {
         FollowedTables { follows_altered_keyless: true, ..FollowedTables::default() }
     }
 
-    /// Adds a change of a row. The first selected one makes this follow the table.
+    /// Adds a row change. Starts following the table at its first selected change.
     pub(crate) fn add_change(&mut self, change: &RowChange, is_selected: bool) {
         if is_selected {
             self.follow(&change.table);
@@ -55,12 +57,12 @@ impl FollowedTables {
         });
     }
 
-    /// Returns the present versions of the tables that still exist with their rows.
+    /// Returns the current version of each followed table that has no `loss_reason`.
     pub(crate) fn existing(&self) -> impl Iterator<Item = &TableRef> {
         self.tables.values().filter(|table| table.loss_reason.is_none()).map(|table| &table.present_version)
     }
 
-    /// Adds a DDL. `is_in_range`: it is in the range with the changes to undo.
+    /// Adds a DDL. `is_in_range` says whether the DDL lies in the range to undo.
     pub(crate) fn add_ddl(
         &mut self,
         ddl: &Ddl,
@@ -124,8 +126,8 @@ impl FollowedTables {
         }
     }
 
-    /// Marks the rows of `plain` as lost after EXCHANGE PARTITION. `plain` now has the id of the partition, and its former rows belong to
-    /// the partitioned table.
+    /// Marks the rows of `plain` as lost after EXCHANGE PARTITION. `plain` now has the id of the partition, and its
+    /// former rows belong to the partitioned table.
     fn note_exchange(&mut self, plain: &TableRef, commit_ts: CommitTs) {
         let (schema, name) = (&plain.schema, &plain.table.name);
         let is_plain = |followed: &&mut FollowedTable| {
@@ -180,8 +182,8 @@ impl FollowedTables {
         }
     }
 
-    /// Converts an image to a row of the table's present version. `exists`: the row exists now, so it also has values in columns that were added
-    /// later. Otherwise these columns stay without a value.
+    /// Converts an image to a row of the table's current version. If `exists` is true, the row is in the table now, so
+    /// columns that were added later get values, too. Otherwise these columns have no value.
     pub(crate) fn convert_image(
         &mut self,
         versions: &TableVersions,
@@ -205,7 +207,8 @@ impl FollowedTables {
 }
 
 impl FollowedTable {
-    /// Sets the present version. If it identifies rows by other columns than the first one, the rows cannot be undone any more.
+    /// Sets the current version. If its identifying columns differ from those of `first_version`, marks the rows as
+    /// impossible to undo, except in a keyless table with `follows_altered_keyless`.
     fn set_present_version(&mut self, table: &TableRef, follows_altered_keyless: bool) {
         if Arc::ptr_eq(&self.present_version.table, &table.table)
             && self.present_version.schema == table.schema

@@ -1,8 +1,8 @@
-//! The table in the database that remembers undos. Each transaction of an undo also saves the progress here. So after a crash or a lost connection,
-//! reparo knows exactly what is done.
+//! The undo table, which records each undo in the destination. Every transaction of an undo also updates the progress
+//! in this table. So after a crash or a lost connection, reparo knows exactly what is done.
 //!
-//! The pumps receive the binlogs of these transactions, too. Their first change is that of this table, and it names the undo. So `-of-undo` finds
-//! all changes that an undo made.
+//! The pumps receive the binlogs of these transactions, too. Each one begins with the update of the undo table, which
+//! contains the undo's id. That is how `-of-undo` finds all changes of an undo.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -31,7 +31,7 @@ pub(super) fn is_part_of_undo(txn: &Transaction, id: &str) -> bool {
     })
 }
 
-/// The table, and the connection that changes the rows.
+/// The undo table, and the connection that the undo also uses to change the user's rows.
 #[derive(Debug)]
 pub(super) struct UndoTable {
     pub(super) session: Session,
@@ -44,7 +44,7 @@ fn table_error(source: binlog_sink::Error) -> Error {
 }
 
 impl UndoTable {
-    /// Connects, and creates and locks nothing.
+    /// Connects without creating or locking anything.
     pub(super) async fn connect(database: &Destination) -> Result<Self, Error> {
         let session = Session::open(database).await.map_err(table_error)?;
         let name = session.quoted_table_name(SCHEMA, UNDO_TABLE);
@@ -56,7 +56,7 @@ impl UndoTable {
     /// # Errors
     /// [`Error::RestoreInProgress`] if another one is running.
     pub(super) async fn create_and_lock(&mut self) -> Result<(), Error> {
-        // The account may change rows, but not create a database that exists already.
+        // Check first: the account may lack the CREATE privilege, which even `IF NOT EXISTS` requires.
         if !self.exists().await? {
             let sql = format!("CREATE DATABASE IF NOT EXISTS `{SCHEMA}` CHARACTER SET utf8mb4");
             self.execute(&sql).await?;
@@ -112,9 +112,11 @@ impl UndoTable {
         Ok(self.session.fetch_number(&sql).await.map_err(table_error)? > 0)
     }
 
-    /// Returns how many changes of an undo are done, and how many of them are skipped. None: the table does not know the undo.
+    /// Returns how many changes of an undo are done, and how many of them are skipped. None: the table does not know
+    /// the undo.
     ///
-    /// Locks the row, because a transaction of a lost connection may still commit. In one request, because a retry must repeat all of it.
+    /// Uses a locking read, because a transaction of a lost connection may still commit. Sends one request, so that a
+    /// retry repeats all statements.
     pub(super) async fn read_done(&mut self, id: &str) -> Result<Option<(u64, u64)>, Error> {
         if !self.exists().await? {
             return Ok(None);
@@ -133,13 +135,16 @@ impl UndoTable {
         }
     }
 
-    /// Saves that an undo starts. From now on, these cannot resume: undos that have changed nothing, and the one that this undo takes back. That one is
-    /// given with the number of its changes that this undo knows. With `may_repeat`, earlier undos of the same changes cannot resume, either.
+    /// Records the start of an undo. Marks these running undos as abandoned, so that they cannot resume: those that
+    /// have changed nothing, the one in `taken_back`, and with `may_repeat` those with the same selection. `taken_back`
+    /// has the id of the undo to take back, and its count of done changes when we last read it.
     ///
-    /// Some servers have no locks, so two undos may run this at the same time. Each one saves its row first. Whoever looks for other rows later, finds it.
+    /// Some servers lack `GET_LOCK`, so two undos may run this concurrently. Each inserts its own row before it looks
+    /// for others, so at least one of them sees the other.
     ///
     /// # Errors
-    /// [`UndoError::AlreadyRun`] without `may_repeat`, and [`UndoError::TakenOver`] if the undo to take back has gone on.
+    /// [`UndoError::AlreadyRun`] if the same undo has already changed rows and `may_repeat` is false.
+    /// [`UndoError::TakenOver`] if the undo to take back has made progress since.
     pub(super) async fn save_start(
         &mut self,
         undo: &UndoProgress,
@@ -156,7 +161,7 @@ impl UndoTable {
         self.execute(&sql).await?;
         let result = self.end_other_undos(undo, taken_back, may_repeat).await;
         if result.is_err() {
-            // If this fails, too, the next undo does it.
+            // If this fails, too, the next undo marks the row as abandoned.
             let sql = format!("ROLLBACK; UPDATE {} SET state = 'abandoned' WHERE id = '{id}'", self.name);
             let _ = self.session.execute(&sql).await;
         }
@@ -171,7 +176,8 @@ impl UndoTable {
     ) -> Result<(), Error> {
         let (name, own_id, selection) = (self.name.clone(), &undo.id, equals_selection(&undo.selection));
         self.execute(BEGIN_SQL).await?;
-        // This waits for a transaction that makes the first changes of another undo. So it must come before the next statement.
+        // If another undo is committing its first part, this UPDATE waits for it. So it must run before the check
+        // below.
         self.execute(&format!(
             "UPDATE {name} SET state = 'abandoned' WHERE state = 'running' AND done_changes = 0 AND id <> '{own_id}'"
         ))
@@ -182,7 +188,7 @@ impl UndoTable {
             );
             self.execute(&sql).await?;
         } else {
-            // Changes nothing, but counts the rows as they are now, and not as they were when the transaction began.
+            // A no-op UPDATE counts the latest committed rows. A SELECT could read the transaction's older snapshot.
             let sql = format!("UPDATE {name} SET state = state WHERE done_changes > 0 AND {selection}");
             if self.execute(&sql).await? > 0 {
                 return Err(UndoError::AlreadyRun { selection: selection_text(&undo.selection) }.into());
@@ -200,10 +206,11 @@ impl UndoTable {
         self.execute("COMMIT").await.map(drop)
     }
 
-    /// Starts a transaction of the undo, and saves in it how far the undo has come at its end.
+    /// Begins a transaction of the undo, and writes the progress `after` as its first change.
     ///
     /// # Errors
-    /// [`UndoError::TakenOver`] if the undo is not where `before` says.
+    /// [`UndoError::TakenOver`] if the saved progress differs from `before`, or the undo is no longer marked as
+    /// running.
     pub(super) async fn begin_part(
         &mut self,
         before: &UndoProgress,
@@ -221,7 +228,7 @@ impl UndoTable {
         }
     }
 
-    /// Commits a transaction of the undo, which is then where `after` says.
+    /// Commits a transaction of the undo. On success, sets `undo` to `after`.
     pub(super) async fn commit_part(
         &mut self,
         undo: &mut UndoProgress,
@@ -233,9 +240,11 @@ impl UndoTable {
         Ok(())
     }
 
-    /// Ends a transaction after an error, and finds out whether it is committed all the same.
+    /// Rolls back after an error, and reloads the progress into `undo`. The transaction may have committed despite the
+    /// error.
     pub(super) async fn settle(&mut self, undo: &mut UndoProgress) -> Result<(), Error> {
-        // An error here does no harm: if the connection is lost, the next statement opens a new one. Before that, the server ends the old one.
+        // Ignore errors: if the connection is lost, the next statement reconnects, and the server ends the old
+        // connection first.
         let _ = self.session.execute("ROLLBACK").await;
         let (done, skipped) = self.read_done(&undo.id).await?.ok_or(UndoError::TakenOver)?;
         (undo.done, undo.skipped, undo.unconfirmed) = (done, skipped, 0);
@@ -248,7 +257,8 @@ impl UndoTable {
     /// [`UndoError::Signal`] if the undo is not complete.
     pub(super) async fn settle_after_signal(&mut self, undo: &mut UndoProgress) -> Result<(), Error> {
         self.session.abandon_statement();
-        // If this fails after a COMMIT, `undo.unconfirmed` says so. Without a COMMIT, the server rolls back.
+        // If `settle` fails after COMMIT was sent, `undo.unconfirmed` stays set. If COMMIT was not sent, the server
+        // rolls back.
         let _ = timeout(SETTLE_TIMEOUT, self.settle(undo)).await;
         if undo.is_finished() { Ok(()) } else { Err(UndoError::Signal.into()) }
     }
@@ -275,12 +285,12 @@ fn progress_of_row(row: &[Option<String>]) -> Option<UndoProgress> {
     })
 }
 
-/// Writes a condition that compares the selection byte for byte.
+/// Returns a SQL condition that compares the selection byte for byte.
 fn equals_selection(selection: &str) -> String {
     format!("HEX(selection) = '{}'", hex_digits(selection))
 }
 
-/// Writes a text as SQL that no setting of the server changes.
+/// Returns `text` as a SQL expression whose meaning does not depend on server settings.
 fn text_literal(text: &str) -> String {
     format!("CONVERT(X'{}' USING utf8mb4)", hex_digits(text))
 }

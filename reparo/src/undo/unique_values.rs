@@ -1,4 +1,4 @@
-//! The values of rows in unique indexes. Before a row can get such a value back, no other row may have it.
+//! Tracks the values of rows in unique indexes. The undo can only restore such a value while no other row holds it.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
@@ -18,8 +18,8 @@ pub(super) struct UniqueValueChange {
     pub(super) gained: Option<u64>,
 }
 
-/// Returns the unique values that a change of a row changes. Skips the key of the row, which never changes, and indexes over generated columns, whose
-/// values are not in the binlogs.
+/// Returns the old and the new value for each unique index that `change` affects. Skips the row's key, which never
+/// changes. Also skips indexes on generated columns, whose values are not in the binlogs.
 pub(super) fn unique_value_changes(change: &GuardedChange) -> Vec<UniqueValueChange> {
     let table = &*change.table.table;
     let key = key_columns(table);

@@ -1,4 +1,5 @@
-//! `reparo window`: shows what can be restored: the binlogs of each pump, their gaps, and the full backups that they continue.
+//! `reparo window`: shows what can be restored. Lists each pump's binlogs and gaps, and how far each full backup can be
+//! rolled forward.
 
 mod report;
 mod settings;
@@ -15,12 +16,12 @@ pub use settings::WindowSettings;
 use crate::advice::SourceFlags;
 use crate::error::Error;
 
-/// Asks the pumps what they have, and compares it with the backups. Changes nothing.
+/// Compares the ranges that the pumps hold with the positions of the backups. Changes nothing.
 ///
 /// # Errors
-/// [`Error`] if the source cannot be read, or a path is no backup and contains none.
+/// [`Error`] if the source cannot be read, or if a path neither is a backup nor contains one.
 pub async fn window(settings: &WindowSettings) -> Result<Window, Error> {
-    // A pump that does not answer belongs into the report. See `CheckedRange::open_with_gaps` about stores.
+    // Report an unreachable pump instead of failing. For stores, see `CheckedRange::open_with_gaps`.
     let allow_gaps = settings.range.allow_gaps || !settings.range.source.has_stores();
     let range = RangeSettings { allow_gaps, ..settings.range.clone() };
     let feed = RangeFeed::open(&range).await?;
@@ -62,7 +63,7 @@ fn read_backups(paths: &[PathBuf]) -> Result<Vec<ReadBackup>, Error> {
     Ok(backups)
 }
 
-/// Finds out up to which moment a restore on top of the backup is possible.
+/// Determines how far the binlogs can roll `backup` forward.
 fn connect(path: PathBuf, backup: Backup, feed: &RangeFeed) -> BackupWindow {
     let problem = |text: String| (None, Some(text));
     let cluster = feed.cluster();

@@ -10,7 +10,8 @@ use serde_json::{Value, json};
 
 use crate::advice::quoted;
 
-/// Binlogs may lag behind by this much, because a pump without new binlogs advances only every few seconds.
+/// A range reaches the present if it ends within this time of the newest binlog. Some lag is normal, because an idle
+/// pump advances only every few seconds.
 const MAX_LAG_MILLIS: u64 = 60_000;
 
 /// What can be restored.
@@ -18,7 +19,7 @@ const MAX_LAG_MILLIS: u64 = 60_000;
 pub struct Window {
     /// The flags that name the source.
     pub source: String,
-    /// What each pump has.
+    /// The range and the gaps of each pump.
     pub holdings: Vec<Holding>,
     /// The ranges in which no binlog is missing.
     pub complete_ranges: Vec<Range>,
@@ -39,14 +40,15 @@ pub struct BackupWindow {
     pub path: PathBuf,
     /// Its metadata. None: it cannot be read.
     pub backup: Option<Backup>,
-    /// Every moment of this range can be restored. None: the binlogs do not continue this backup.
+    /// Any moment in this range can be restored. None: the binlogs cannot roll this backup forward.
     pub range: Option<Range>,
-    /// Why not more can be restored.
+    /// Why `range` is missing, or ends early.
     pub problem: Option<String>,
 }
 
 impl Window {
-    /// Whether the present can be restored: from one of the backups, or if none was named, from a backup of the right time.
+    /// Whether a restore up to the present is possible from one of the named backups. If none was named, assumes that a
+    /// suitable backup exists.
     pub fn reaches_present(&self) -> bool {
         let is_present =
             |range: &Range| range.through.ts().physical() + MAX_LAG_MILLIS >= self.newest.ts().physical();

@@ -13,7 +13,7 @@ use crate::flag_values::{RangeFlags, TableFlags, invalid, read_group};
 /// Where the binlogs and the backups are.
 #[derive(Clone, Debug)]
 pub struct WindowSettings {
-    /// The source. Its bounds and tables do not count.
+    /// The source of the binlogs. The bounds and the table filter are ignored.
     pub range: RangeSettings,
     /// Backups, and directories that contain backups.
     pub backups: Vec<PathBuf>,

@@ -1,4 +1,5 @@
-//! Collects the last image of each row that changes, so that a restore writes the row once. Of keyless tables, it collects the net changes.
+//! Collects the last image of each changed row, so that a restore writes the row only once. For keyless tables,
+//! collects the net changes instead.
 //!
 //! Images that do not fit into memory go to temporary files, sorted by key.
 
@@ -24,14 +25,15 @@ use self::transaction_header::TransactionHeader;
 use crate::error::Error;
 use crate::net_changes::MemoryLimits;
 
-/// Write all images when the temporary files have this many times the memory limit.
+/// Write all images to the destination when the temporary files exceed this multiple of the memory limit.
 const MAX_FILES_FACTOR: u64 = 16;
-/// Write inserted rows early when a table has so many.
+/// The minimum number of inserts before an insert-heavy table is written early.
 const MIN_INSERTED_ROWS: u64 = 16_384;
-/// The most memory for changes of keyless tables. The sink applies all of them in one transaction, and needs several times as much for its statements.
+/// The memory limit for changes of keyless tables. The sink applies them all in one transaction, and its statements
+/// need several times as much memory.
 const MAX_KEYLESS_BYTES: usize = 64 << 20;
 
-/// What to do with changes that have no last image, in this order.
+/// An action that the caller must take for changes that cannot be collected. Steps must run in order.
 #[derive(Debug)]
 pub(super) enum Step {
     /// Write the images of this table.
@@ -44,20 +46,22 @@ pub(super) enum Step {
 #[derive(Debug)]
 pub(super) struct LastImages {
     limits: MemoryLimits,
-    /// By the order in which they were begun. A table has several if its definition changed without a DDL.
+    /// The image sets, by a sequence number in creation order. A table has several sets if its definition changed
+    /// without a DDL.
     tables: BTreeMap<u64, TableImages>,
-    /// The newest images of each table.
+    /// The key in `tables` of each table's newest image set.
     newest: HashMap<TableId, u64>,
     next_number: u64,
-    /// The images that got the last change, because the next change is often one of the same table.
+    /// The key in `tables` of the set that received the latest change. Cached, because consecutive changes often belong
+    /// to the same table.
     last_changed: u64,
     row_bytes: usize,
     /// The temporary files have no more room, so all images should be written now.
     is_disk_full: bool,
-    /// A warning says so.
+    /// Whether the warning about the temporary files has been logged.
     has_warned: bool,
     keyless_rows: KeylessRows,
-    /// An earlier run has applied the changes of keyless tables up to this one: its record, and its number in the record.
+    /// The last change of a keyless table that an earlier run applied, as its record and its number within the record.
     applied_keyless: (RecordId, u64),
 }
 
@@ -77,8 +81,8 @@ impl LastImages {
         }
     }
 
-    /// Adds the changes of a transaction. Returns what to do with the others, which keep a value that only the destination has, or depend on the order
-    /// of the stream.
+    /// Collects the changes of a transaction. Returns steps for the changes that cannot be collected: those that must
+    /// preserve a value that exists only in the destination, and those whose order matters.
     pub(super) fn add_transaction(&mut self, mut transaction: Transaction) -> Result<Vec<Step>, Error> {
         let mut steps = Steps::new(&transaction);
         let changes = std::mem::take(&mut transaction.changes);
@@ -123,7 +127,7 @@ impl LastImages {
         &self.limits
     }
 
-    /// Returns the images to which changes of this table definition are added.
+    /// Returns the image set for this table definition, and creates it if needed.
     fn images_of(&mut self, table: &TableRef, transaction: TransactionHeader) -> &mut TableImages {
         let mut has_definition =
             |number: &u64| self.tables.get_mut(number).is_some_and(|images| images.has_definition_of(table));
@@ -152,13 +156,14 @@ impl LastImages {
         }
     }
 
-    /// Takes the changes of keyless tables, as one transaction. `None`: there are none. The sink must get them before any later event, because its row
-    /// progress then includes them.
+    /// Takes the changes of keyless tables, as one transaction. `None`: there are none. Submit them before any later
+    /// event, because the sink's row progress for that event would mark them as applied.
     pub(super) fn take_keyless(&mut self) -> Result<Option<Transaction>, Error> {
         self.keyless_rows.take().map_err(|source| self.file_error(source))
     }
 
-    /// Whether the changes of keyless tables should be written now: they take much memory, or are almost only inserts.
+    /// Whether the changes of keyless tables should be written now: they use too much memory, or nearly all of them are
+    /// inserts.
     pub(super) fn has_many_keyless_rows(&self) -> bool {
         let rows = &self.keyless_rows;
         rows.row_bytes > MAX_KEYLESS_BYTES.min(self.limits.max_bytes / 4)
@@ -187,8 +192,8 @@ impl LastImages {
         images
     }
 
-    /// Takes the images of tables into which rows were only inserted. To wait for more changes of these rows saves little, and the destination can
-    /// already write while the restore reads on.
+    /// Takes the images of tables whose changes are mostly inserts. Waiting for more changes to these rows saves
+    /// little, and writing them now overlaps with reading.
     pub(super) fn take_inserted_rows(&mut self) -> Vec<TableImages> {
         let is_inserted =
             |images: &TableImages| is_mostly_inserted(images.insert_count, images.change_count());
@@ -242,8 +247,9 @@ impl Steps {
         }
     }
 
-    /// Adds a change. The sink numbers the changes of a transaction for its progress, and these numbers must not depend on what else is collected. So
-    /// a gap begins a new chunk.
+    /// Adds a change that must be applied as it is. The sink tracks its progress by the number of each change within
+    /// the transaction. That number must not depend on which other changes were collected, so a jump in the numbers
+    /// starts a new chunk.
     fn apply(&mut self, number: u64, change: RowChange) {
         if self.last_number + 1 != number {
             self.end_transaction();
@@ -255,7 +261,8 @@ impl Steps {
         self.last_number = number;
     }
 
-    /// Ends the chunk. The rest of the transaction may be collected, so it always ends with the last change in it.
+    /// Ends the current chunk. Always sets `through` to the chunk's last change, because the rest of the transaction
+    /// may be collected instead of applied.
     fn end_transaction(&mut self) {
         if !self.changes.is_empty() {
             let chunk = Chunk { through: Some(self.last_number), ..self.header.chunk };

@@ -1,4 +1,5 @@
-//! Returns the last images of a table in the order in which they must be written: first all deletes, then all other rows, each by key.
+//! Returns the last images of a table in the order in which they must be written: first all deletes, then all other
+//! rows, each by key.
 
 use std::io;
 use std::vec::IntoIter;
@@ -10,9 +11,10 @@ use super::sorted_run::{RunMerge, SortedRun, StoredImage};
 use super::transaction_header::TransactionHeader;
 use crate::net_changes::codec::take_row;
 
-/// The most rows in a transaction for the sink. Then its statements have as many rows as it allows, on all connections.
+/// The maximum number of rows in a transaction for the sink. It is large enough to fill the sink's statements on all
+/// connections.
 const MAX_ROWS: usize = 32_768;
-/// The most bytes of rows in a transaction for the sink, unless a single row has more.
+/// A transaction for the sink ends once its rows reach this size.
 pub(crate) const MAX_BYTES: usize = 8 << 20;
 
 /// Decodes a row that [`put_row`](crate::net_changes::codec::put_row) has encoded.
@@ -32,7 +34,8 @@ pub(crate) struct OrderedImages {
 #[derive(Debug)]
 pub(super) enum ImageSource {
     Memory(IntoIter<(Box<[u8]>, StoredImage)>),
-    /// The runs are read twice: first the deletes, then all other rows. `merge`: the runs that are being read.
+    /// The runs are read in two passes: first the deletes, then all other rows. `merge` is the reader of the current
+    /// pass.
     Files {
         runs: Vec<SortedRun>,
         merge: Option<RunMerge>,

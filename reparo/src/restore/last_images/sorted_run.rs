@@ -66,7 +66,7 @@ impl RunWriter {
         (start, self.offset)
     }
 
-    /// Returns a closure that makes a run from the result of [`RunWriter::end_run`].
+    /// Flushes the file. Returns a closure that turns each result of [`RunWriter::end_run`] into a `SortedRun`.
     pub(super) fn finish(self) -> io::Result<impl Fn((u64, u64)) -> SortedRun> {
         let file = Arc::new(self.file.into_inner().map_err(io::IntoInnerError::into_error)?);
         Ok(move |(start, end)| SortedRun { file: Arc::clone(&file), start, end })
@@ -91,7 +91,7 @@ impl Read for UnreadPart {
     }
 }
 
-/// Reads a run. It has read the flags and the key of the next image, but not yet its row, which may be large.
+/// Reads a run. Reads ahead only the flags and the key of the next image, because its row may be large.
 #[derive(Debug)]
 struct RunReader {
     input: BufReader<UnreadPart>,
@@ -144,7 +144,7 @@ impl RunReader {
     }
 }
 
-/// Reads the runs of a table at the same time, in the order of the keys.
+/// Merges the runs of a table in key order.
 #[derive(Debug)]
 pub(super) struct RunMerge {
     readers: Vec<RunReader>,
@@ -153,7 +153,7 @@ pub(super) struct RunMerge {
 }
 
 impl RunMerge {
-    /// Opens the runs, the oldest first.
+    /// Opens `runs`, which must be ordered from oldest to newest.
     pub(super) fn open(runs: &[SortedRun]) -> io::Result<Self> {
         let mut merge = RunMerge { readers: Vec::new(), next_keys: BinaryHeap::new() };
         for (index, run) in runs.iter().enumerate() {
@@ -166,7 +166,7 @@ impl RunMerge {
         Ok(merge)
     }
 
-    /// Returns the last image of the next row that is deleted, or of the next one that is not.
+    /// Returns the last image of the next deleted row if `is_deleted`, otherwise of the next surviving row.
     pub(super) fn next_image(&mut self, is_deleted: bool) -> io::Result<Option<StoredImage>> {
         let mut first_is_new = None;
         while let Some(Reverse((key, index))) = self.next_keys.pop() {

@@ -15,11 +15,11 @@ use crate::net_changes::codec::put_row;
 
 /// The memory that a row takes in addition to its key and its image.
 const ENTRY_BYTES: usize = 112;
-/// Keep so much memory for the next encoded row.
+/// The largest capacity at which the row buffer is kept for reuse.
 const MAX_KEPT_BYTES: usize = 1 << 20;
 
-/// Whether both are the same table with the same name, columns and indexes. If so, `known` becomes a copy of `table`. The next changes have this copy, and
-/// then nothing else needs to be compared.
+/// Whether `known` and `table` have the same id, name, columns and indexes. If so, points `known` at the `Arc` of
+/// `table`. The following changes share that `Arc`, so a pointer comparison is enough for them.
 pub(super) fn has_same_definition(known: &mut TableRef, table: &TableRef) -> bool {
     let (a, b) = (&known.table, &table.table);
     if known.schema != table.schema || a.id != b.id {
@@ -32,7 +32,7 @@ pub(super) fn has_same_definition(known: &mut TableRef, table: &TableRef) -> boo
     is_same
 }
 
-/// The last images, by key. They do not include rows that did not change.
+/// The last image of each changed row of one table, by key.
 #[derive(Debug)]
 pub(crate) struct TableImages {
     version: TableVersion,
@@ -47,7 +47,7 @@ pub(crate) struct TableImages {
     change_count: u64,
     pub(super) insert_count: u64,
     has_deletes: bool,
-    /// The transaction of the last change. Its chunk ends with this change.
+    /// The header of the transaction with the latest change. `chunk.through` is the number of that change.
     last_transaction: TransactionHeader,
     /// The last encoded key and row. Kept to reuse their memory.
     key: Vec<u8>,
@@ -55,7 +55,7 @@ pub(crate) struct TableImages {
 }
 
 impl TableImages {
-    /// `transaction` has the first change.
+    /// `transaction` is the header of the transaction with the first change.
     pub(super) fn new(table: &TableRef, transaction: TransactionHeader) -> Self {
         let columns = table.table.columns.iter().enumerate();
         TableImages {
@@ -92,7 +92,8 @@ impl TableImages {
         self.version.key.is_none()
     }
 
-    /// Whether the last image of a row says everything about this change. Otherwise some values are only in the destination.
+    /// Whether the change has all the values needed to write its row. If not, some values exist only in the
+    /// destination.
     pub(super) fn is_complete(&self, kind: &ChangeKind) -> bool {
         let has_all =
             |row: &Row| self.written_columns.iter().all(|index| matches!(row.get(*index), Some(Some(_))));
@@ -103,7 +104,7 @@ impl TableImages {
         }
     }
 
-    /// Adds a complete change. The chunk of `transaction` ends with it.
+    /// Adds a change for which `is_complete` holds. `transaction.chunk.through` must be the number of this change.
     pub(super) fn add_change(&mut self, transaction: TransactionHeader, kind: &ChangeKind) {
         self.last_transaction = transaction;
         self.change_count += 1;
@@ -150,7 +151,7 @@ impl TableImages {
         }
     }
 
-    /// Writes the images in memory to a file, and returns their place there.
+    /// Writes the in-memory images to `file` as a run. Returns the run's start and end offsets.
     fn write_run(&self, file: &mut RunWriter) -> io::Result<(u64, u64)> {
         let mut images: Vec<(&Box<[u8]>, &StoredImage)> = self.images.iter().collect();
         images.sort_unstable_by_key(|(key, _)| *key);
@@ -160,9 +161,11 @@ impl TableImages {
         Ok(file.end_run())
     }
 
-    /// Returns the images in the order in which they must be written: first all deletes, then all other rows, each by key.
+    /// Returns the images in the order in which they must be written: first all deletes, then all other rows, each by
+    /// key.
     ///
-    /// This is one list, unless there is no room for temporary files. Then the second list has later images, so write it after the first one is submitted.
+    /// Usually returns one list. If the in-memory images cannot be added to the temporary files, they form a second
+    /// list. Its images are newer, so submit the first list before writing the second.
     pub(crate) fn into_ordered(mut self, temp_dir: &Path) -> Vec<OrderedImages> {
         if !self.runs.is_empty()
             && let Err(error) = move_to_file([&mut self], temp_dir)

@@ -1,4 +1,4 @@
-//! Describes the transaction that the sink gets with collected rows.
+//! The header of the transactions in which collected rows are submitted to the sink.
 
 use binlog_catalog::{Chunk, RowChange, Transaction};
 use binlog_types::{CommitTs, SchemaVersion, StartTs};

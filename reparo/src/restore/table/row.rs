@@ -10,7 +10,7 @@ pub(crate) struct RestoreRow {
     /// Describes the source, the range and the tables. A restore only resumes if this text is the same.
     pub(crate) identity: String,
     pub(crate) stage: Stage,
-    /// The start of its range, exclusive. None: an earlier version did not save it.
+    /// The start of its range, exclusive. `None` if an older reparo wrote the row.
     pub(crate) after: Option<CommitTs>,
     /// The end of its range, inclusive.
     pub(crate) through: CommitTs,
@@ -41,7 +41,8 @@ impl Stage {
 }
 
 impl RestoreRow {
-    /// Reads a row. An unreadable row is an error. If it were ignored, a restore would start anew and restore rows twice.
+    /// Reads a row. An unreadable row is an error. If it were ignored, a restore would start anew and restore rows
+    /// twice.
     pub(super) fn from_row(row: &[Option<String>]) -> Result<Self, Error> {
         Self::parse(row).ok_or_else(|| Error::RestoreTableUnreadable { row: format!("{row:?}") })
     }
