@@ -18,6 +18,10 @@ use crate::{Column, ColumnType, Value, tp};
 /// Whether values of the type `old` are also valid for `new`, without conversion.
 pub(super) fn is_compatible(old: &ColumnType, new: &ColumnType) -> bool {
     let padded = |ty: &ColumnType| ty.tp == tp::STRING;
+    // BINARY pads its values with zero bytes.
+    if old.is_bytes() && new.is_bytes() && padded(new) {
+        return padded(old) && old.flen == new.flen;
+    }
     if old.is_text() && new.is_text() || old.is_bytes() && new.is_bytes() {
         return padded(old) || !padded(new);
     }
@@ -434,6 +438,8 @@ mod tests {
         assert!(passes(ColumnType::enumeration(["a"]), ColumnType::enumeration(["a", "b"])));
         assert!(!passes(ColumnType::int(), ColumnType::int().unsigned()));
         assert!(!passes(ColumnType::varchar(9), ColumnType::char(9)));
+        let binary = |length| ColumnType { tp: tp::STRING, ..ColumnType::varbinary(length) };
+        assert!(passes(binary(3), binary(3)) && !passes(binary(3), binary(5)));
         assert!(!passes(ColumnType::timestamp(0), ColumnType::datetime(0)));
         assert!(!passes(ColumnType::decimal(9, 2), ColumnType::decimal(9, 3)));
     }
