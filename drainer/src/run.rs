@@ -297,7 +297,7 @@ impl Drainer {
             self.claims.name_renewal.abort();
         }
         self.stop_serving.cancel();
-        if timeout(CLOSE_TIMEOUT, &mut self.serving).await.is_err() {
+        if !self.serving.is_finished() && timeout(CLOSE_TIMEOUT, &mut self.serving).await.is_err() {
             self.serving.abort();
         }
         tracing::info!(state = %self.context.node.state(), checkpoint = %self.context.checkpoint(), "drainer has stopped");
