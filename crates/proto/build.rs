@@ -16,6 +16,7 @@ fn main() -> std::io::Result<()> {
             "proto/store.proto",
             "proto/pdpb.proto",
             "proto/tikvpb.proto",
+            "proto/cdcpb.proto",
         ],
         &["proto"],
     )

@@ -65,3 +65,8 @@ generated_module!(
     tikvpb,
     "tikvpb"
 );
+generated_module!(
+    /// TiKV's change feed.
+    cdcpb,
+    "cdcpb"
+);
