@@ -32,5 +32,5 @@ pub use model::{
     ChangeKind, Chunk, Column, ColumnType, Database, Ddl, Event, Index, IndexColumn, Row, RowChange,
     SchemaChange, Table, TableBuilder, TableKind, TableRef, TimeDefault, Transaction, flag, tp,
 };
-pub use row::Projection;
+pub use row::{ConvertedRow, Projection, RowConverter};
 pub use value::Value;

@@ -17,7 +17,7 @@ const DATABASES: &[u8] = b"DBs";
 const DATABASE_FIELD: &[u8] = b"DB:";
 const TABLE_FIELD: &[u8] = b"Table:";
 
-fn head(name: &[u8], kind: u64) -> Vec<u8> {
+fn key_prefix(name: &[u8], kind: u64) -> Vec<u8> {
     let mut key = vec![b'm'];
     encode_bytes_key(&mut key, name);
     key.extend(kind.to_be_bytes());
@@ -25,23 +25,23 @@ fn head(name: &[u8], kind: u64) -> Vec<u8> {
 }
 
 fn hash_key(name: &[u8], field: &[u8]) -> Bytes {
-    let mut key = head(name, HASH);
+    let mut key = key_prefix(name, HASH);
     encode_bytes_key(&mut key, field);
     key.into()
 }
 
 fn hash_range(name: &[u8]) -> (Bytes, Bytes) {
-    (head(name, HASH).into(), head(name, HASH + 1).into())
+    (key_prefix(name, HASH).into(), key_prefix(name, HASH + 1).into())
 }
 
 /// The key of the current schema version. Its value is decimal text.
 pub fn schema_version_key() -> Bytes {
-    head(b"SchemaVersionKey", STRING).into()
+    key_prefix(b"SchemaVersionKey", STRING).into()
 }
 
 /// The key of a version's schema diff. Its value is JSON.
 pub fn diff_key(version: SchemaVersion) -> Bytes {
-    head(format!("Diff:{version}").as_bytes(), STRING).into()
+    key_prefix(format!("Diff:{version}").as_bytes(), STRING).into()
 }
 
 /// The range `[start, end)` of all finished DDL jobs.
@@ -56,12 +56,10 @@ pub fn job_key(job: JobId) -> Bytes {
 
 /// The job id in a key of [`job_history_range`]; `None` for other keys.
 pub fn job_of_key(key: &[u8]) -> Option<JobId> {
-    let mut reader = Reader::new(Bytes::copy_from_slice(key.strip_prefix(b"m")?));
-    let name = decode_bytes_key(&mut reader).ok()?;
-    let kind = reader.array().map(u64::from_be_bytes).ok()?;
-    let field = decode_bytes_key(&mut reader).ok()?;
-    let id = i64::from_be_bytes(field.as_slice().try_into().ok()?);
-    (name == JOBS && kind == HASH && reader.is_empty()).then_some(JobId(id))
+    match MetaKey::parse(key)? {
+        MetaKey::FinishedJob(id) => Some(id),
+        _ => None,
+    }
 }
 
 /// The range `[start, end)` of all databases.
@@ -85,17 +83,52 @@ pub fn table_key(database_id: i64, table: TableId) -> Bytes {
     hash_key(format!("DB:{database_id}").as_bytes(), format!("Table:{table}").as_bytes())
 }
 
-/// Whether the key belongs to a table or a database.
-pub(super) fn is_object_key(key: &[u8]) -> bool {
-    let field = || {
+/// What a key of the schema stands for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MetaKey {
+    /// The database with this id.
+    Database(i64),
+    /// A table.
+    Table {
+        /// The id of its database.
+        database: i64,
+        /// The table's id.
+        id: TableId,
+    },
+    /// The schema diff of a version.
+    Diff(SchemaVersion),
+    /// A job in the history.
+    FinishedJob(JobId),
+}
+
+impl MetaKey {
+    /// Parses a key. Returns `None` for all others, such as the counters of AUTO_INCREMENT.
+    pub fn parse(key: &[u8]) -> Option<Self> {
+        let number_after =
+            |prefix: &[u8], text: &[u8]| str::from_utf8(text.strip_prefix(prefix)?).ok()?.parse().ok();
         let mut reader = Reader::new(Bytes::copy_from_slice(key.strip_prefix(b"m")?));
         let name = decode_bytes_key(&mut reader).ok()?;
-        let kind = reader.array().map(u64::from_be_bytes).ok()?;
-        let field = decode_bytes_key(&mut reader).ok()?;
-        let wanted = if name == DATABASES { DATABASE_FIELD } else { TABLE_FIELD };
-        Some(kind == HASH && field.starts_with(wanted))
-    };
-    field().unwrap_or(false)
+        let field = match reader.array().map(u64::from_be_bytes).ok()? {
+            STRING => {
+                return number_after(b"Diff:", &name).map(|version| MetaKey::Diff(SchemaVersion(version)));
+            }
+            HASH => decode_bytes_key(&mut reader).ok().filter(|_| reader.is_empty())?,
+            _ => return None,
+        };
+        Some(match name.as_slice() {
+            JOBS => MetaKey::FinishedJob(JobId(i64::from_be_bytes(field.try_into().ok()?))),
+            DATABASES => MetaKey::Database(number_after(DATABASE_FIELD, &field)?),
+            _ => MetaKey::Table {
+                database: number_after(DATABASE_FIELD, &name)?,
+                id: TableId(number_after(TABLE_FIELD, &field)?),
+            },
+        })
+    }
+}
+
+/// Whether the key belongs to a table or a database.
+pub(super) fn is_object_key(key: &[u8]) -> bool {
+    matches!(MetaKey::parse(key), Some(MetaKey::Database(_) | MetaKey::Table { .. }))
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 mod diff;
 mod enforced_indexes;
 mod job;
+mod job_row;
 pub mod job_type;
 mod json_keys;
 mod json_types;
@@ -15,12 +16,12 @@ pub use diff::{SchemaDiff, parse_diff};
 pub(crate) use enforced_indexes::{EnforcedIndexes, without_indexes};
 pub use enforced_indexes::{enforced_indexes_object, may_drop_unique_index};
 pub use job::{Job, objects_of_job, unreadable_job};
+pub use job_row::{JOB_TABLE_ID, JobStep, with_finished_ts};
 pub use keys::{
-    database_key, databases_range, diff_key, job_history_range, job_key, job_of_key, schema_version_key,
-    table_key, tables_range,
+    MetaKey, database_key, databases_range, diff_key, job_history_range, job_key, job_of_key,
+    schema_version_key, table_key, tables_range,
 };
-pub(crate) use parse::partition_ids;
-pub use parse::{database_object, parse_database, parse_table, table_object};
+pub use parse::{database_object, parse_database, parse_table, partition_ids, table_object};
 pub use running_ddl::has_no_running_ddl;
 pub use write::{JobSpec, database_json, job_json, table_json};
 

@@ -217,7 +217,7 @@ fn index(info: IndexInfo) -> Index {
 }
 
 /// The ids of a table's partitions; empty if it is not partitioned.
-pub(crate) fn partition_ids(json: &[u8]) -> Vec<i64> {
+pub fn partition_ids(json: &[u8]) -> Vec<i64> {
     let info: Option<TableInfo> = serde_json::from_slice(&lower_keys(json)).ok();
     let definitions = info.and_then(|i| i.partition).filter(|p| p.enable).and_then(|p| p.definitions);
     definitions.unwrap_or_default().iter().map(|d| d.id).collect()

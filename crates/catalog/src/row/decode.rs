@@ -154,7 +154,7 @@ impl Plan {
 }
 
 /// The next column's id; `None` at the end of the row.
-fn next_id(reader: &mut Reader) -> Result<Option<i64>, Error> {
+pub(super) fn next_id(reader: &mut Reader) -> Result<Option<i64>, Error> {
     match reader.peek() {
         None => Ok(None),
         Some(NO_COLUMNS) => {

@@ -10,7 +10,6 @@
 
 use bytes::Bytes;
 
-use super::convert::{time_value, value_of_number, vector_text};
 use crate::codec::{CodecError, Datum, JsonBinary, Reader};
 use crate::{ColumnType, Value, tp};
 
@@ -60,30 +59,29 @@ fn read_numbers(reader: &mut Reader, count: usize, width: usize) -> Result<Vec<u
 
 /// Decodes a column's value.
 pub(crate) fn value_of_data(data: Bytes, ty: &ColumnType) -> Result<Value, CodecError> {
+    super::value_of(datum_of_data(data, ty)?, ty)
+}
+
+/// Converts a column's data to the datum that TiDB's old row format has for it.
+pub(super) fn datum_of_data(data: Bytes, ty: &ColumnType) -> Result<Datum, CodecError> {
     Ok(match ty.tp {
-        tp::TINY | tp::SHORT | tp::INT24 | tp::LONG | tp::LONGLONG if ty.is_unsigned() => {
-            Value::UInt(unsigned(&data)?)
+        _ if ty.is_integer() && ty.is_unsigned() => Datum::UInt(unsigned(&data)?),
+        tp::TINY | tp::SHORT | tp::INT24 | tp::LONG | tp::LONGLONG | tp::YEAR | tp::DURATION => {
+            Datum::Int(signed(&data)?)
         }
-        tp::TINY | tp::SHORT | tp::INT24 | tp::LONG | tp::LONGLONG => Value::Int(signed(&data)?),
-        tp::YEAR => Value::Year(signed(&data)?),
-        tp::FLOAT | tp::DOUBLE => super::value_of(datum_of_data(5, &data)?, ty)?,
-        tp::NEW_DECIMAL => super::value_of(datum_of_data(6, &data)?, ty)?,
-        tp::DATE | tp::NEW_DATE | tp::DATETIME | tp::TIMESTAMP => time_value(unsigned(&data)?, ty)?,
-        tp::DURATION => Value::Duration { nanos: signed(&data)?, fsp: ty.fsp() },
-        tp::ENUM | tp::SET | tp::BIT => value_of_number(unsigned(&data)?, ty)?,
-        tp::JSON => {
-            let json = JsonBinary::decode(&mut Reader::new(data))?;
-            json.validate()?;
-            Value::Json(json)
+        tp::FLOAT | tp::DOUBLE => datum_with_flag(5, &data)?,
+        tp::NEW_DECIMAL => datum_with_flag(6, &data)?,
+        tp::DATE | tp::NEW_DATE | tp::DATETIME | tp::TIMESTAMP | tp::ENUM | tp::SET | tp::BIT => {
+            Datum::UInt(unsigned(&data)?)
         }
-        tp::VECTOR_FLOAT32 => vector_text(&data),
-        _ if ty.is_text() => Value::Text(data),
-        _ => Value::Bytes(data),
+        tp::JSON => Datum::Json(JsonBinary::decode(&mut Reader::new(data))?),
+        tp::VECTOR_FLOAT32 => Datum::Vector(data),
+        _ => Datum::Bytes(data),
     })
 }
 
 /// Decodes a float or decimal. It has the same form as in a datum, but without the flag byte.
-fn datum_of_data(flag: u8, data: &[u8]) -> Result<Datum, CodecError> {
+fn datum_with_flag(flag: u8, data: &[u8]) -> Result<Datum, CodecError> {
     let mut bytes = Vec::with_capacity(data.len() + 1);
     bytes.push(flag);
     bytes.extend_from_slice(data);

@@ -6,6 +6,7 @@
 
 mod cast;
 mod convert;
+mod converter;
 mod decode;
 mod format2;
 mod plan;
@@ -13,6 +14,8 @@ mod project;
 mod text;
 
 pub(crate) use convert::{datum_of, value_of};
+pub(crate) use converter::stored_bytes;
+pub use converter::{ConvertedRow, RowConverter};
 pub(crate) use plan::Plan;
 pub use project::Projection;
 

@@ -1,0 +1,84 @@
+//! Reads running DDL jobs. TiDB keeps them in the table `mysql.tidb_ddl_job`, and rewrites a job's row at each step.
+
+use binlog_types::CommitTs;
+use bytes::Bytes;
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::parse::canonical_json;
+use crate::Error;
+use crate::row::stored_bytes;
+
+/// The id of `mysql.tidb_ddl_job`.
+pub const JOB_TABLE_ID: i64 = (1 << 48) - 2;
+/// The id of its column `job_meta`.
+const JOB_COLUMN_ID: i64 = 5;
+
+/// A DDL job after one of its steps.
+#[derive(Clone, Debug, Deserialize)]
+pub struct JobStep {
+    /// The job's id.
+    pub id: i64,
+    /// The id of its table. If the job changes the id, this is the old one.
+    #[serde(default)]
+    pub table_id: i64,
+    /// The state of the job's object: 5 is public, 0 is absent.
+    #[serde(default)]
+    pub schema_state: i32,
+    /// The statement as the user wrote it.
+    #[serde(default)]
+    pub query: String,
+    /// Whether the job never had a row. TiDB 8.0 to 8.2 write a fast CREATE TABLE only into the history.
+    #[serde(default)]
+    pub local_mode: bool,
+    #[serde(default)]
+    state: u8,
+    /// The whole job.
+    #[serde(skip)]
+    pub json: Bytes,
+}
+
+impl JobStep {
+    /// Parses a job's JSON.
+    ///
+    /// # Errors
+    /// When the JSON is not a DDL job.
+    pub fn parse(json: Bytes) -> Result<Self, Error> {
+        let step = serde_json::from_slice(&json).map_err(json_error)?;
+        Ok(JobStep { json, ..step })
+    }
+
+    /// Parses a row of the job table, as TiKV stores it.
+    ///
+    /// # Errors
+    /// When the row contains no DDL job.
+    pub fn of_row(row: &Bytes) -> Result<Self, Error> {
+        Self::parse(stored_bytes(row, JOB_COLUMN_ID)?.ok_or_else(|| Error::row("the row has no DDL job"))?)
+    }
+
+    /// Whether the job has completed. TiDB calls the two states *done* and *synced*.
+    pub fn is_done(&self) -> bool {
+        matches!(self.state, 4 | 6)
+    }
+
+    /// Whether the job has completed, was rolled back, or was cancelled.
+    pub fn has_ended(&self) -> bool {
+        matches!(self.state, 3..=6)
+    }
+}
+
+/// Sets the moment at which a job finished. In the job table, it is still 0.
+///
+/// # Errors
+/// When the bytes are not JSON.
+pub fn with_finished_ts(job: &[u8], finished_ts: CommitTs) -> Result<Bytes, Error> {
+    let mut job: Value = serde_json::from_slice(job).map_err(json_error)?;
+    if let Some(result) = job.get_mut("binlog").and_then(Value::as_object_mut) {
+        result.insert("FinishedTS".to_owned(), finished_ts.raw().into());
+    }
+    Ok(canonical_json(&job))
+}
+
+fn json_error(source: serde_json::Error) -> Error {
+    Error::Json { what: "DDL job".into(), source }
+}
