@@ -32,8 +32,8 @@ pub use pd::PdClient;
 pub use registry::{Hold, LeaseHolder, Listing, NameLease, Registry};
 pub use running_node::RunningNode;
 pub use schema::{
-    FollowError, JobRequests, POLL_INTERVAL, PollInterval, SchemaFollower, SchemaStorage, SchemaStorageError,
-    compares_bytes,
+    FollowError, JobRequests, POLL_INTERVAL, PollInterval, SchemaFollower, SchemaSnapshot, SchemaStorage,
+    SchemaStorageError, compares_bytes,
 };
-pub use tikv::{CheckTxnStatus, KeyValue, TikvClient, TxnStatus};
+pub use tikv::{CheckTxnStatus, KeyValue, SecondaryLocks, TikvClient, TxnStatus};
 pub use tls::grpc_client_tls;

@@ -162,6 +162,21 @@ impl NodeStatus {
     pub fn owner(&self) -> Option<&str> {
         self.label.as_ref()?.pointer("/labels/owner")?.as_str()
     }
+
+    /// Marks the entry as that of a pump that captures from TiKV. Call this after [`NodeStatus::owned_by`].
+    #[must_use]
+    pub fn capturing(mut self) -> Self {
+        self.label.get_or_insert_default()["labels"]["source"] = "tikv".into();
+        self
+    }
+
+    /// Whether this pump captures from TiKV. Such pumps are replicas: each has all transactions.
+    pub fn captures(&self) -> bool {
+        self.label
+            .as_ref()
+            .and_then(|label| label.pointer("/labels/source"))
+            .is_some_and(|source| source == "tikv")
+    }
 }
 
 #[cfg(test)]

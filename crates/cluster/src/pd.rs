@@ -8,14 +8,21 @@ use std::time::Duration;
 
 use binlog_proto::metapb::{Peer, Region, Store};
 use binlog_proto::pdpb::{
-    GetGcSafePointRequest, GetRegionRequest, GetStoreRequest, UpdateServiceGcSafePointRequest,
+    GetAllStoresRequest, GetGcSafePointRequest, GetRegionRequest, GetStoreRequest, ScanRegionsRequest,
+    UpdateServiceGcSafePointRequest,
 };
 use binlog_types::{ClusterId, TlsConfig, Ts};
+use bytes::Bytes;
+use tonic::transport::Channel;
 
 use self::leader_client::{LeaderClient, PdGrpcClient};
+use crate::endpoint::{channel, normalize_url};
 use crate::oracle::batch::Batcher;
 use crate::tls::Tls;
 use crate::{Error, Oracle};
+
+/// How many regions to ask for at once.
+const MAX_REGIONS: i32 = 1024;
 
 /// A client of PD. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -86,15 +93,15 @@ impl PdClient {
         Ok(Ts::new(answer.min_safe_point))
     }
 
-    /// Holds TiKV's GC at its current position for the duration `ttl`, using a safe point named `service`. Returns that
-    /// safe point. TiKV still has all versions above it.
+    /// Keeps TiKV's GC from deleting the versions above `wanted` for the time `ttl`, under the name of a service.
+    /// Returns the timestamp from which on TiKV has all versions: `wanted`, or a later one if GC has passed it.
     ///
     /// # Errors
     /// When PD has not answered for ten seconds.
-    pub async fn keep_old_versions(&self, service: &str, ttl: Duration) -> Result<Ts, Error> {
-        // GC may already be advancing to a higher safe point. In that case PD rejects ours, and returns the lowest one
-        // that it would accept.
-        let mut safe_point = self.gc_safe_point().await?;
+    pub async fn keep_versions_from(&self, service: &str, ttl: Duration, wanted: Ts) -> Result<Ts, Error> {
+        // GC may already be on its way to a higher safe point. PD then refuses ours, and returns the lowest one
+        // that it accepts.
+        let mut safe_point = self.gc_safe_point().await?.max(wanted);
         loop {
             let lowest = self.update_service_safe_point(service, ttl, safe_point).await?;
             if lowest <= safe_point {
@@ -102,6 +109,14 @@ impl PdClient {
             }
             safe_point = lowest;
         }
+    }
+
+    /// Like [`PdClient::keep_versions_from`], for all versions that TiKV still has.
+    ///
+    /// # Errors
+    /// When PD has not answered for ten seconds.
+    pub async fn keep_old_versions(&self, service: &str, ttl: Duration) -> Result<Ts, Error> {
+        self.keep_versions_from(service, ttl, Ts::ZERO).await
     }
 
     /// The safe point of TiKV's GC. TiKV may have deleted the outcome of transactions that ended at or below
@@ -126,6 +141,43 @@ impl PdClient {
         };
         let answer = self.client.call("GetRegion", send, |answer| answer.header.as_ref()).await?;
         Ok(answer.region.map(|region| (region, answer.leader)))
+    }
+
+    /// The first 1024 regions from `start` to `end`, each with its leader if PD knows it. The keys must be in
+    /// the memcomparable encoding.
+    ///
+    /// # Errors
+    /// When PD has not answered for ten seconds.
+    pub async fn regions(&self, start: Bytes, end: Bytes) -> Result<Vec<(Region, Option<Peer>)>, Error> {
+        let header = Some(self.client.header());
+        let request = ScanRegionsRequest { header, start_key: start, end_key: end, limit: MAX_REGIONS };
+        let send = |mut pd: PdGrpcClient| {
+            let request = request.clone();
+            async move { pd.scan_regions(request).await }
+        };
+        let answer = self.client.call("ScanRegions", send, |answer| answer.header.as_ref()).await?;
+        let mut leaders = answer.leaders.into_iter();
+        Ok(answer.region_metas.into_iter().map(|region| (region, leaders.next())).collect())
+    }
+
+    /// All stores that belong to the cluster, including those of TiFlash.
+    ///
+    /// # Errors
+    /// When PD has not answered for ten seconds.
+    pub async fn stores(&self) -> Result<Vec<Store>, Error> {
+        let request =
+            GetAllStoresRequest { header: Some(self.client.header()), exclude_tombstone_stores: true };
+        let send = |mut pd: PdGrpcClient| async move { pd.get_all_stores(request).await };
+        Ok(self.client.call("GetAllStores", send, |answer| answer.header.as_ref()).await?.stores)
+    }
+
+    /// Creates a new connection to a store. It connects when it is first used. `None`: PD does not know the store.
+    ///
+    /// # Errors
+    /// When PD has not answered for ten seconds, or the store's address is invalid.
+    pub async fn connect_store(&self, store_id: u64) -> Result<Option<Channel>, Error> {
+        let Some(store) = self.store(store_id).await? else { return Ok(None) };
+        channel(&normalize_url(&store.address, self.tls().is_some())?, self.tls()).map(Some)
     }
 
     /// A store of TiKV, by its id.

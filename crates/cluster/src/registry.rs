@@ -100,6 +100,17 @@ impl Registry {
         }
     }
 
+    /// The addresses of the running TiDB servers that send binlogs to pumps.
+    ///
+    /// # Errors
+    /// When the registry cannot be reached.
+    pub async fn tidb_servers_with_binlog(&self) -> Result<Vec<String>, Error> {
+        match &self.backend {
+            Backend::Etcd(etcd) => etcd.tidb_servers_with_binlog().await,
+            Backend::Directory(_) => Ok(Vec::new()),
+        }
+    }
+
     /// The entry of one node.
     ///
     /// # Errors

@@ -22,12 +22,19 @@ pub struct RunningNode {
     holder: LeaseHolder,
     registry: Registry,
     state: watch::Sender<NodeState>,
+    captures: bool,
 }
 
 impl RunningNode {
     /// Creates a node that is not in the registry yet.
     pub fn new(registry: Registry, kind: NodeKind, holder: LeaseHolder, state: NodeState) -> Self {
-        RunningNode { kind, holder, registry, state: watch::Sender::new(state) }
+        RunningNode { kind, holder, registry, state: watch::Sender::new(state), captures: false }
+    }
+
+    /// Sets whether the node's entry says that it is a pump that captures from TiKV.
+    #[must_use]
+    pub fn with_capture(self, captures: bool) -> Self {
+        RunningNode { captures, ..self }
     }
 
     /// The node's name.
@@ -75,7 +82,9 @@ impl RunningNode {
             ..NodeStatus::new(self.id().clone(), self.host(), self.state())
         };
         let owner = self.holder.owner.as_str();
-        let replaced = self.registry.put(self.kind, &status.owned_by(owner)).await?;
+        let status = status.owned_by(owner);
+        let status = if self.captures { status.capturing() } else { status };
+        let replaced = self.registry.put(self.kind, &status).await?;
         Ok(replaced.filter(|entry| entry.owner() != Some(owner)))
     }
 

@@ -15,6 +15,7 @@
 mod collations;
 mod reader;
 mod requests;
+mod snapshot;
 mod version_tracker;
 
 use std::collections::HashSet;
@@ -28,6 +29,7 @@ use binlog_types::{ClockHandle, JobId, SchemaVersion, Ts};
 pub use self::collations::compares_bytes;
 use self::reader::{MetaReader, RawJob};
 pub use self::requests::JobRequests;
+pub use self::snapshot::SchemaSnapshot;
 use self::version_tracker::{CreatedDatabase, TableInDdl, VersionTracker, object_key};
 use crate::{PdClient, TikvClient};
 

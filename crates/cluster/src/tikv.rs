@@ -1,6 +1,7 @@
 //! A client of TiKV, for reads at a timestamp and the outcome of transactions.
 
 mod codec;
+mod locks;
 mod outcome;
 mod regions;
 
@@ -18,6 +19,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 use tracing::debug;
 
+pub use self::locks::SecondaryLocks;
 pub use self::outcome::{CheckTxnStatus, TxnStatus};
 use self::regions::{Connection, RegionInfo, Regions};
 use crate::backoff::Backoff;

@@ -166,6 +166,20 @@ impl Etcd {
         Err(Error::EntryContended { key })
     }
 
+    /// Reads the entries in which running TiDB servers describe themselves.
+    pub(super) async fn tidb_servers_with_binlog(&self) -> Result<Vec<String>, Error> {
+        let list = |mut client: Client| async move {
+            client.get("/tidb/server/info/", Some(GetOptions::new().with_prefix())).await
+        };
+        let response = self.call("list", list).await?;
+        let servers = response.kvs().iter().filter_map(|pair| serde_json::from_slice(pair.value()).ok());
+        let senders = servers.filter(|server: &serde_json::Value| server["binlog_status"] == "On");
+        let address = |server: serde_json::Value| {
+            format!("{}:{}", server["ip"].as_str().unwrap_or("?"), server["listening_port"])
+        };
+        Ok(senders.map(address).collect())
+    }
+
     async fn read(&self, key: &str) -> Result<etcd_client::GetResponse, Error> {
         self.call("get", |mut client| {
             let key = key.to_owned();

@@ -1,7 +1,7 @@
 //! Asks TiKV for the outcome of transactions.
 
 use binlog_proto::kvrpcpb::{
-    Action, CheckTxnStatusRequest, CheckTxnStatusResponse, MvccGetByKeyRequest, MvccInfo,
+    Action, CheckTxnStatusRequest, CheckTxnStatusResponse, LockInfo, MvccGetByKeyRequest, MvccInfo,
 };
 use binlog_types::{CommitTs, StartTs, Ts};
 use tonic::transport::Channel;
@@ -26,6 +26,8 @@ pub struct CheckTxnStatus {
     /// Also roll back a transaction that has neither a lock nor an outcome. This also kills a live
     /// transaction that has not locked its key yet.
     pub rollback_if_not_exist: bool,
+    /// Treat an async commit like any other transaction: roll it back if its primary lock has expired.
+    pub force_sync_commit: bool,
 }
 
 /// The status of a transaction, by its primary key.
@@ -72,6 +74,17 @@ impl TikvClient {
     /// # Errors
     /// When no store has answered in time, or the store refused the request.
     pub async fn check_txn_status(&self, check: &CheckTxnStatus) -> Result<TxnStatus, Error> {
+        Ok(self.check_primary_lock(check).await?.0)
+    }
+
+    /// Like [`TikvClient::check_txn_status`]. Also returns the primary lock of an async commit.
+    ///
+    /// # Errors
+    /// When no store has answered in time, or the store refused the request.
+    pub async fn check_primary_lock(
+        &self,
+        check: &CheckTxnStatus,
+    ) -> Result<(TxnStatus, Option<LockInfo>), Error> {
         const CALL_NAME: &str = "CheckTxnStatus";
         let key = &check.primary;
         let send = |mut store: Grpc<Channel>, region: &RegionInfo| {
@@ -82,13 +95,16 @@ impl TikvClient {
                 caller_start_ts: check.start_ts.raw(),
                 current_ts: check.now.raw(),
                 rollback_if_not_exist: check.rollback_if_not_exist,
+                force_sync_commit: check.force_sync_commit,
                 ..Default::default()
             };
             async move { store.kv_check_txn_status(request).await }
         };
         let answer = self.call_region(CALL_NAME, key, send, |answer| answer.region_error.as_ref()).await;
         let (answer, _) = answer?;
-        parse_status(&answer).map_err(|why| Error::KeyRefused { call: CALL_NAME, key: hex(key), why })
+        let status =
+            parse_status(&answer).map_err(|why| Error::KeyRefused { call: CALL_NAME, key: hex(key), why })?;
+        Ok((status, answer.lock_info.filter(|lock| lock.use_async_commit)))
     }
 }
 
@@ -100,7 +116,7 @@ fn parse_status(answer: &CheckTxnStatusResponse) -> Result<TxnStatus, String> {
             (None, None) => Err(format!("{error:?}")),
         };
     }
-    if answer.lock_ttl > 0 {
+    if answer.lock_ttl > 0 || answer.lock_info.is_some() {
         return Ok(TxnStatus::Locked { ttl_ms: answer.lock_ttl });
     }
     if answer.commit_version > 0 {

@@ -29,7 +29,7 @@ impl RegionInfo {
         Context { region_id: self.id, region_epoch: self.epoch, peer: Some(self.leader) }
     }
 
-    fn contains(&self, key: &[u8]) -> bool {
+    pub(super) fn contains(&self, key: &[u8]) -> bool {
         self.start.as_slice() <= key && (self.end.is_empty() || key < self.end.as_slice())
     }
 }

@@ -129,9 +129,15 @@ async fn outcomes_are_told_and_changed_as_asked() {
     let start_ts = StartTs::from(Ts::compose(1_000_000, 0));
     let status = async |key: &'static [u8], now: Ts, rollback_if_not_exist: bool| {
         let primary = key.to_vec();
-        tikv.check_txn_status(&CheckTxnStatus { primary, start_ts, now, rollback_if_not_exist })
-            .await
-            .unwrap()
+        tikv.check_txn_status(&CheckTxnStatus {
+            force_sync_commit: false,
+            primary,
+            start_ts,
+            now,
+            rollback_if_not_exist,
+        })
+        .await
+        .unwrap()
     };
     cluster.set_txn(&b"t1"[..], start_ts, Outcome::Committed(CommitTs::new(9)));
     cluster.set_txn(&b"t4"[..], start_ts, Outcome::RolledBack);

@@ -1,0 +1,58 @@
+//! Reads the whole schema of a TiDB cluster as it was at one moment.
+
+use binlog_proto::store::SchemaObject;
+use binlog_types::{SchemaVersion, Ts};
+
+use super::FollowError;
+use super::reader::MetaReader;
+use crate::TikvClient;
+
+/// How many versions without a schema diff can follow each other. Each belongs to a failed step of a DDL.
+const MAX_VERSIONS_WITHOUT_DIFF: i64 = 64;
+
+/// All databases and tables at one moment.
+#[derive(Clone, Debug, Default)]
+pub struct SchemaSnapshot {
+    /// The moment.
+    pub ts: Ts,
+    /// The last schema version that was visible.
+    pub version: SchemaVersion,
+    /// Each database, followed by its tables. All have the schema version 0.
+    pub objects: Vec<SchemaObject>,
+}
+
+impl SchemaSnapshot {
+    /// Reads the schema at `ts`. TiKV's GC must not have passed `ts`.
+    ///
+    /// # Errors
+    /// When TiKV fails, or has an invalid database or table.
+    pub async fn read(tikv: &TikvClient, ts: Ts) -> Result<Self, FollowError> {
+        let reader = MetaReader::new(tikv.clone());
+        let mut objects = Vec::new();
+        for database in reader.databases(ts).await? {
+            let (id, mut start_key) = (database.id, None);
+            objects.push(database);
+            loop {
+                let (tables, next) = reader.tables(id, start_key, ts).await?;
+                objects.extend(tables);
+                start_key = next;
+                if start_key.is_none() {
+                    break;
+                }
+            }
+        }
+        Ok(SchemaSnapshot { ts, version: visible_version(&reader, ts).await?, objects })
+    }
+}
+
+/// TiDB raises the version first. The version becomes visible with a second transaction, which writes its diff.
+async fn visible_version(reader: &MetaReader, ts: Ts) -> Result<SchemaVersion, FollowError> {
+    let Some(highest) = reader.version(ts).await? else { return Ok(SchemaVersion(0)) };
+    let lowest = (highest.0 - MAX_VERSIONS_WITHOUT_DIFF).max(0);
+    for version in (lowest + 1..=highest.0).rev().map(SchemaVersion) {
+        if reader.diffs(vec![version], ts).await?.iter().any(|(_, diff)| diff.is_some()) {
+            return Ok(version);
+        }
+    }
+    Ok(SchemaVersion(lowest))
+}
