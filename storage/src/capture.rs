@@ -21,14 +21,13 @@
 //!
 //! **Invariant:** readers see nothing above the watermark, and [`CaptureWriter::begin`] deletes it.
 //!
-//! **Invariant:** TiKV keeps the versions above the stored watermark, or the pump records a gap. The pump cares
-//! for that.
+//! **Invariant:** TiKV keeps the versions above the stored watermark, or the pump records a gap. The pump ensures
+//! this with a service safe point.
 //!
 //! # The switch
 //!
-//! A store of binlogs can be switched once. Its binlogs stay up to the commit_ts of the switch. Whatever was
-//! received above it is deleted when the store is opened next, because the capture has these transactions, too.
-//! Earlier versions refuse a store with captured records.
+//! A new store is one of binlogs. It can be switched to captured records before it has received anything. Earlier
+//! versions refuse a store with captured records.
 
 use binlog_types::{CommitTs, Fragment, Range, RecordId, StartTs};
 
@@ -36,35 +35,28 @@ use crate::format::keys::LogKey;
 use crate::format::{checked, meta};
 use crate::rocks::{Cf, Db, Durability, ReadPattern};
 use crate::shared::Shared;
-use crate::{Error, Store, gc, stored_gaps};
+use crate::{Error, Store, gc};
 
 /// The size of a batch of deletions.
 const BATCH_BYTES: usize = 1 << 20;
 
-/// Checks the argument of [`Store::switch_to_capture`].
-pub(crate) fn check_switch(shared: &Shared, missing: Range) -> Result<(), Error> {
+/// Checks that the store is new, so that [`Store::switch_to_capture`] loses nothing.
+pub(crate) fn check_switch(shared: &Shared) -> Result<(), Error> {
     if shared.is_captured() {
         return Err(Error::Captured);
     }
-    let (safe_point, watermark) = (shared.safe_point(), shared.watermark());
-    if missing.through < safe_point || (missing.through > watermark && watermark > CommitTs::ZERO) {
-        return Err(Error::invalid(format!(
-            "the capture cannot begin at {}: the store has binlogs from {safe_point} to {watermark}",
-            missing.through
-        )));
+    let has_prewrites = shared.pairing.lock().unresolved_count() > 0;
+    if has_prewrites || shared.watermark().max(shared.max_commit_ts()) > CommitTs::ZERO {
+        return Err(Error::invalid("a store of binlogs cannot take captured records".to_owned()));
     }
     Ok(())
 }
 
-/// Stores that the records above `missing.through` come from the capture. The writer must have ended.
-pub(crate) fn switch(shared: &Shared, db: &Db, missing: Range) -> Result<(), Error> {
-    let after = missing.through;
+/// Stores that the records above `after` come from the capture. The writer must have ended.
+pub(crate) fn switch(shared: &Shared, db: &Db, after: CommitTs) -> Result<(), Error> {
     let mut batch = db.batch(1 << 10);
     shared.identity.put_captured_after(after, &mut batch);
     batch.put(Cf::Meta, meta::WATERMARK, &checked::encode(&meta::encode_number(after.raw())));
-    let mut gaps = shared.stored_gaps.lock().not_captured.clone();
-    stored_gaps::add(&mut gaps, missing);
-    batch.put(Cf::Meta, meta::NOT_CAPTURED, &checked::encode(&meta::encode_ranges(&gaps)));
     db.write(batch, Durability::Synced).map_err(|error| shared.health.poison(&error))
 }
 

@@ -16,8 +16,7 @@ pub(crate) struct StoreIdentity {
     pub(crate) uuid: StoreUuid,
     /// How many times the store was opened for writing.
     pub(crate) incarnation: u64,
-    /// The commit_ts at which the store switched to capture, if it did. Records up to this commit_ts come from
-    /// binlogs.
+    /// The commit_ts after which the capture began. `None`: this is a store of binlogs.
     pub(crate) captured_after: Option<CommitTs>,
     /// The format of the directory, see [`meta::FORMAT`].
     format: u32,

@@ -21,8 +21,6 @@
 //! - A marker without a prewrite belongs to a record that is already in `log`, or to a gap. The writer looks
 //!   into `log` to tell which.
 //! - Late commits and lost outcomes are gaps. Recovery keeps their markers and their prewrites.
-//! - A store that was switched to the capture may still hold binlogs with a commit_ts above the switch point.
-//!   The capture delivers the same transactions, so recovery deletes these binlogs.
 
 mod markers;
 mod prewrites;
@@ -31,7 +29,7 @@ pub(crate) mod salvage;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use binlog_types::{CommitTs, Range};
+use binlog_types::CommitTs;
 
 use self::markers::FoundMarker;
 use crate::format::location::PrewriteLocation;
@@ -81,15 +79,12 @@ pub(crate) fn recover(
     batch: &mut Batch<'_>,
     on_unreadable: OnUnreadable<'_>,
 ) -> Result<(Pairing, Bundles), Error> {
-    let captured_after = identity::captured_after(db)?;
-    let binlogs_through = captured_after.unwrap_or(CommitTs::MAX);
     let mut prewrites = prewrites::read(db, on_unreadable)?;
     let (mut bundles, markers) = markers::read(db, &mut prewrites, batch, on_unreadable)?;
     let mut commits = Vec::new();
     for (start_ts, FoundMarker { marker, extra_is_long, marker_location }) in markers {
         let prewrite = prewrites.remove(&start_ts);
-        let is_captured = marker.commit_ts > binlogs_through && marker.kind != MarkerKind::Lost;
-        if marker.commit_ts <= safe_point || is_captured {
+        if marker.commit_ts <= safe_point {
             let location = prewrite.map_or(PrewriteLocation::NONE, |found| found.info.location);
             bundles::delete_prewrite(&mut bundles, start_ts, location, batch);
             bundles::delete_marker(&mut bundles, start_ts, marker_location, batch);
@@ -105,10 +100,7 @@ pub(crate) fn recover(
                 }
             };
             match marker.lost_range() {
-                Ok(range) => {
-                    let through = range.through.min(binlogs_through).max(range.after);
-                    pairing.recover_lost_outcome(start_ts, Range { through, ..range }, info);
-                }
+                Ok(range) => pairing.recover_lost_outcome(start_ts, range, info),
                 Err(error) => {
                     let error = error.with_position(position);
                     on_unreadable(Unreadable::of(start_ts, UnreadableKind::Marker, error)?)?;
@@ -144,7 +136,7 @@ pub(crate) fn recover(
     for (start_ts, found) in prewrites {
         // If the prewrite is incomplete, the process ended before it had written all fragments. So the prewrite
         // was never acknowledged.
-        if !found.is_complete || captured_after.is_some() {
+        if !found.is_complete {
             bundles::delete_prewrite(&mut bundles, start_ts, found.info.location, batch);
             continue;
         }

@@ -1,14 +1,13 @@
 //! Stores records that the pump captures from TiKV.
 
-use binlog_types::{CommitTs, Range};
+use binlog_types::CommitTs;
 
 use super::Store;
 use crate::Error;
 use crate::capture::{self, CaptureWriter};
 
 impl Store {
-    /// If the store gets its records from the capture: the commit_ts after which it does. Earlier records come
-    /// from binlogs. `None`: all records come from binlogs.
+    /// The commit_ts after which the capture began. `None`: this is a store of binlogs.
     pub fn captured_after(&self) -> Option<CommitTs> {
         self.shared().identity.captured_after
     }
@@ -19,21 +18,17 @@ impl Store {
         self.shared().stored_watermark()
     }
 
-    /// Makes a store of binlogs a store of captured records, and closes it. This cannot be undone.
-    ///
-    /// The records at or below `missing.through` stay. All later binlogs are deleted, because the capture will
-    /// have these transactions. If `missing` is not empty, it becomes a gap.
+    /// Makes a new store a store of the captured records above `after`, and closes it. This cannot be undone.
     ///
     /// # Errors
-    /// [`Error::Invalid`] if `missing` ends above the watermark, unless the store is new. [`Error::Captured`] if it
-    /// already has captured records. [`Error::Poisoned`], [`Error::ReadOnly`], [`Error::Closed`].
-    pub fn switch_to_capture(&self, missing: Range) -> Result<(), Error> {
+    /// [`Error::Invalid`] if the store has received binlogs or timestamps. [`Error::Captured`] if it was already
+    /// switched. [`Error::Poisoned`], [`Error::ReadOnly`], [`Error::Closed`].
+    pub fn switch_to_capture(&self, after: CommitTs) -> Result<(), Error> {
         let db = self.shared().writable_db()?;
-        capture::check_switch(self.shared(), missing)?;
-        // From here on, every record at or below the watermark is in a file.
+        capture::check_switch(self.shared())?;
         self.inner.stop_writer();
         self.shared().health.check()?;
-        let switched = capture::switch(self.shared(), &db, missing);
+        let switched = capture::switch(self.shared(), &db, after);
         drop(db);
         self.shared().close_db();
         switched

@@ -72,7 +72,7 @@ fn fragments(row: &Row) -> Vec<Fragment> {
 
 /// A new store of captured records.
 fn new_store(dir: &std::path::Path) {
-    open(dir).switch_to_capture(range(START, START)).unwrap();
+    open(dir).switch_to_capture(CommitTs::new(START)).unwrap();
 }
 
 /// Captures the history above the watermark, in random batches that also end within records. Calls `written` after
@@ -280,61 +280,23 @@ fn gaps(store: &Store) -> Vec<(u64, u64, GapReason)> {
 }
 
 #[test]
-fn binlogs_stay_readable_after_the_switch() {
+fn binlogs_and_captured_records_are_never_in_one_store() {
     let dir = quick_dir();
     let store = store_of_binlogs(dir.path());
     let binlogs = rows(&store);
-    assert!(
-        matches!(store.switch_to_capture(range(111, 111)), Err(Error::Invalid { .. })),
-        "not complete there"
-    );
-    assert!(matches!(store.capture_after(CommitTs::new(110)), Err(Error::Invalid { .. })), "no switch");
-    store.switch_to_capture(range(110, 110)).unwrap();
-    assert!(matches!(store.scan(range(0, 1)), Err(Error::Closed)));
-    let known_gaps = vec![(101, 102, GapReason::MissingPrewrite), (105, 106, GapReason::LateCommit)];
-    let captured = [Row::of(121, 130), Row { payload: large_payload(120), ..Row::of(120, 140) }];
-    let captured = captured.map(|row| Row { extra: Bytes::new(), ..row });
-    for round in 0..3 {
-        let store = open(dir.path());
-        let expected = if round == 0 { binlogs.clone() } else { [&binlogs[..], &captured[..]].concat() };
-        assert_eq!(rows(&store), expected);
-        assert_eq!((store.captured_after(), store.unresolved_count()), (Some(CommitTs::new(110)), 0));
-        assert_eq!(gaps(&store), known_gaps);
-        assert_eq!(store.write(prewrite(150)), Err(Error::Captured));
-        assert_eq!(store.switch_to_capture(range(110, 110)), Err(Error::Captured));
-        let before = store.watermark();
-        store.offer_ts(CommitTs::new(1000));
-        capture(&store, &captured, 1, || {}).unwrap();
-        assert_eq!(store.watermark().raw(), if round == 0 { 147 } else { before.raw() });
-        store.close().unwrap();
-    }
-    let store = open(dir.path());
-    assert_eq!(store.gc(CommitTs::new(130)).unwrap().raw(), 130);
-    barrier_of_gc(&store);
-    assert_eq!((rows(&store), gaps(&store)), (captured[1..].to_vec(), vec![]));
-}
+    assert!(matches!(store.switch_to_capture(CommitTs::new(110)), Err(Error::Invalid { .. })));
+    assert!(matches!(store.capture_after(CommitTs::new(110)), Err(Error::Invalid { .. })));
+    assert_eq!(rows(&store), binlogs);
 
-/// Waits until the store has forgotten the gaps that GC has passed.
-fn barrier_of_gc(store: &Store) {
-    eventually("gaps are forgotten", || gaps(store).is_empty());
-}
-
-#[test]
-fn the_switch_replaces_binlogs_that_may_be_incomplete() {
     let dir = quick_dir();
-    let store = store_of_binlogs(dir.path());
-    let binlogs = rows(&store);
-    // Nobody knows what is missing between 60 and 75. TiKV has everything above 75.
-    store.switch_to_capture(range(60, 75)).unwrap();
+    new_store(dir.path());
     let store = open(dir.path());
-    assert_eq!((store.watermark().raw(), rows(&store)), (75, through(&binlogs, CommitTs::new(75))));
-    assert_eq!(gaps(&store), [(60, 75, GapReason::NotCaptured)]);
-    let captured = [80, 88].map(|start| Row { extra: Bytes::new(), ..Row::of(start, start + 5) });
-    capture(&store, &captured, 1, || {}).unwrap();
-    let all = [through(&binlogs, CommitTs::new(75)), captured.to_vec()].concat();
-    assert_eq!(rows(&store), all);
-    drop(store);
-    assert_eq!(rows(&Store::open_read_only(dir.path()).unwrap()), all);
+    assert_eq!(store.captured_after(), Some(CommitTs::new(START)));
+    assert_eq!(store.write(prewrite(150)), Err(Error::Captured));
+    assert_eq!(store.switch_to_capture(CommitTs::new(110)), Err(Error::Captured));
+    store.offer_ts(CommitTs::new(1000));
+    capture(&store, &[Row { extra: Bytes::new(), ..Row::of(121, 130) }], 1, || {}).unwrap();
+    assert!(store.watermark().raw() < 1000, "only the capture moves the watermark");
 }
 
 #[test]
