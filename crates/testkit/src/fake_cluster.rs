@@ -1,8 +1,9 @@
 //! A fake TiDB cluster: PD, TiKV and etcd at one URL. A real PD also serves its etcd at its own URL.
 
 mod etcd_proxy;
+mod feed;
 pub(crate) mod history;
-mod keys;
+pub(crate) mod keys;
 mod listener;
 mod oracle;
 mod pd;
@@ -20,7 +21,8 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use binlog_proto::binlog::Binlog;
-use binlog_proto::kvrpcpb::MvccInfo;
+use binlog_proto::cdcpb::change_data_server::ChangeDataServer;
+use binlog_proto::kvrpcpb::{LockInfo, MvccInfo};
 use binlog_proto::pdpb::pd_server::PdServer;
 use binlog_proto::tikvpb::tikv_server::TikvServer;
 use binlog_types::{ClusterId, StartTs, Ts};
@@ -111,6 +113,8 @@ struct State {
     etcd_requests: Mutex<Vec<(String, Bytes)>>,
     /// See [`FakeCluster::answer_as_unistore`].
     unistore: AtomicBool,
+    /// None: the stores have no change feed.
+    feed: Mutex<Option<feed::Feed>>,
 }
 
 impl State {
@@ -222,6 +226,7 @@ impl FakeCluster {
             calls: Mutex::default(),
             etcd_requests: Mutex::default(),
             unistore: AtomicBool::new(false),
+            feed: Mutex::default(),
         });
         let first = Member::start(listener, &state, etcd.as_ref(), tls.clone())?;
         Ok(FakeCluster { state, etcd, tls, members: vec![first] })
@@ -381,6 +386,16 @@ impl FakeCluster {
         self.state.txns.lock().get(primary, start_ts)
     }
 
+    /// Adds the lock of a prewrite, which `KvScanLock` finds. Its transaction's outcome is set by [`Self::set_txn`].
+    pub fn add_prewrite_lock(&self, lock: LockInfo) {
+        self.state.txns.lock().prewrites.insert(lock.key.clone(), lock);
+    }
+
+    /// The commit_ts with which clients have resolved the locks of prewrites, by key. 0: rolled back.
+    pub fn resolved_locks(&self) -> BTreeMap<Bytes, u64> {
+        self.state.txns.lock().resolved.clone()
+    }
+
     /// Sets the complete response to `MvccGetByKey` for a key.
     pub fn set_mvcc(&self, key: impl Into<Bytes>, info: MvccInfo) {
         self.state.txns.lock().set_answer(key.into(), info);
@@ -395,6 +410,11 @@ impl FakeCluster {
     /// The service safe points in PD, by service.
     pub fn service_safe_points(&self) -> BTreeMap<String, Ts> {
         self.state.safe_points.lock().iter().map(|(service, (ts, _))| (service.clone(), *ts)).collect()
+    }
+
+    /// Removes all service safe points, as PD does when their time is over.
+    pub fn expire_service_safe_points(&self) {
+        self.state.safe_points.lock().clear();
     }
 
     /// For how many seconds the safe point of a service was last set.
@@ -416,7 +436,8 @@ async fn serve(
     tls: Option<Arc<ServerConfig>>,
 ) {
     let proxy = etcd_proxy::EtcdProxy::new(etcd, Arc::clone(&state));
-    let router = Routes::new(PdServer::new(pd::PdService { state: Arc::clone(&state), own }))
+    let router = Routes::new(PdServer::new(pd::PdService { state: Arc::clone(&state), own: own.clone() }))
+        .add_service(ChangeDataServer::new(feed::FeedService { state: Arc::clone(&state), own }))
         .add_service(TikvServer::new(tikv::TikvService { state }))
         .into_axum_router()
         .fallback(move |request| proxy.clone().pass(request));

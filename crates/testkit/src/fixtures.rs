@@ -212,7 +212,7 @@ pub fn conversation(name: &str) -> anyhow::Result<Vec<Message>> {
     Ok(messages)
 }
 
-fn load(path: &Path) -> anyhow::Result<Bytes> {
+pub(crate) fn load(path: &Path) -> anyhow::Result<Bytes> {
     let compressed = fs::read(path).with_context(|| path.display().to_string())?;
     Ok(unzstd(&compressed).with_context(|| path.display().to_string())?.into())
 }

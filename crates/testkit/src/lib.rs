@@ -4,6 +4,7 @@
 //! Captured traffic of a real TiDB:
 //!
 //! - [`fixtures`] reads the captures in `testdata/`. [`Replayer`] sends a capture to pumps as TiDB did.
+//! - [`change_feed`] plays recordings of TiKV's change feed.
 //! - [`DatabaseContents`] holds the tables of a database. [`assert_same`] compares two of them.
 //!
 //! Fake servers, which speak the real protocols:
@@ -24,6 +25,7 @@
 //! - [`Authority`] makes certificates.
 //! - [`missing_metrics`] finds metrics of the original that our programs lack.
 
+pub mod change_feed;
 mod client;
 mod compare;
 mod contents;

@@ -9,9 +9,10 @@ use binlog_proto::metapb::Store;
 use binlog_proto::pdpb;
 use binlog_proto::pdpb::pd_server::Pd;
 use binlog_proto::pdpb::{
-    GetGcSafePointRequest, GetGcSafePointResponse, GetMembersRequest, GetMembersResponse, GetRegionRequest,
-    GetRegionResponse, GetStoreRequest, GetStoreResponse, Member, RequestHeader, ResponseHeader, Timestamp,
-    TsoRequest, TsoResponse, UpdateServiceGcSafePointRequest, UpdateServiceGcSafePointResponse,
+    GetAllStoresRequest, GetAllStoresResponse, GetGcSafePointRequest, GetGcSafePointResponse,
+    GetMembersRequest, GetMembersResponse, GetRegionRequest, GetRegionResponse, GetStoreRequest,
+    GetStoreResponse, Member, RequestHeader, ResponseHeader, ScanRegionsRequest, ScanRegionsResponse,
+    Timestamp, TsoRequest, TsoResponse, UpdateServiceGcSafePointRequest, UpdateServiceGcSafePointResponse,
 };
 use binlog_types::Ts;
 use futures::{Stream, StreamExt as _};
@@ -40,6 +41,21 @@ impl PdService {
             return Err(Status::unavailable("not leader"));
         }
         Ok(self.ok())
+    }
+
+    /// The stores. Those with a change feed have addresses of their own.
+    fn stores(&self) -> Vec<Store> {
+        let urls = match &*self.state.feed.lock() {
+            Some(feed) => feed.store_urls.clone(),
+            None => STORES.map(|id| (id, self.state.url.clone())).into(),
+        };
+        let store = |(id, url): (u64, String)| Store {
+            id,
+            address: url.split_once("://").map_or("", |(_, address)| address).to_owned(),
+            version: "8.5.0".to_owned(),
+            ..Store::default()
+        };
+        urls.into_iter().map(store).collect()
     }
 
     fn ok(&self) -> Option<ResponseHeader> {
@@ -116,15 +132,35 @@ impl Pd for PdService {
         self.state.count("GetStore");
         let request = request.into_inner();
         let header = self.header(request.header.as_ref())?;
-        if !STORES.contains(&request.store_id) {
+        let store = self.stores().into_iter().find(|store| store.id == request.store_id);
+        if store.is_none() {
             let message = format!("invalid store ID {}, not found", request.store_id);
             let error = Some(pdpb::Error { r#type: pdpb::ErrorType::Unknown as i32, message });
             let header = Some(ResponseHeader { cluster_id: self.state.cluster_id.0, error });
             return Ok(Response::new(GetStoreResponse { header, store: None }));
         }
-        let address = self.state.url.split_once("://").map_or("", |(_, address)| address).to_owned();
-        let store = Some(Store { id: request.store_id, address, state: 0 });
         Ok(Response::new(GetStoreResponse { header, store }))
+    }
+
+    async fn get_all_stores(
+        &self,
+        request: Request<GetAllStoresRequest>,
+    ) -> Result<Response<GetAllStoresResponse>, Status> {
+        let header = self.header(request.into_inner().header.as_ref())?;
+        Ok(Response::new(GetAllStoresResponse { header, stores: self.stores() }))
+    }
+
+    async fn scan_regions(
+        &self,
+        request: Request<ScanRegionsRequest>,
+    ) -> Result<Response<ScanRegionsResponse>, Status> {
+        let request = request.into_inner();
+        let header = self.header(request.header.as_ref())?;
+        let feed = self.state.feed.lock();
+        let regions = feed.iter().flat_map(|feed| feed.player.regions(&request.start_key, &request.end_key));
+        let (leaders, region_metas) =
+            regions.take(request.limit as usize).map(|region| (region.peers[0], region)).unzip();
+        Ok(Response::new(ScanRegionsResponse { header, region_metas, leaders }))
     }
 
     async fn get_gc_safe_point(
@@ -147,7 +183,15 @@ impl Pd for PdService {
         let service = String::from_utf8_lossy(&request.service_id).into_owned();
         let mut points = self.state.safe_points.lock();
         let safe_point = Ts::new(request.safe_point);
-        let lowest = |points: &BTreeMap<String, (Ts, i64)>| points.values().map(|(ts, _)| *ts).min();
+        // In a real cluster, TiDB's GC worker is one of the services.
+        let gc_worker = self
+            .state
+            .feed
+            .lock()
+            .as_ref()
+            .map(|_| Ts::new(self.state.gc_safe_point.load(Ordering::Relaxed)));
+        let lowest =
+            |points: &BTreeMap<String, (Ts, i64)>| points.values().map(|(ts, _)| *ts).chain(gc_worker).min();
         if request.ttl <= 0 {
             points.remove(&service);
         } else if lowest(&points).is_none_or(|lowest| safe_point >= lowest) {

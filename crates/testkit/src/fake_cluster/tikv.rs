@@ -5,8 +5,9 @@ use std::sync::atomic::Ordering;
 
 use binlog_proto::errorpb;
 use binlog_proto::kvrpcpb::{
-    CheckTxnStatusRequest, CheckTxnStatusResponse, Context, GetRequest, GetResponse, KeyError, KvPair,
-    LockInfo, MvccGetByKeyRequest, MvccGetByKeyResponse, ScanRequest, ScanResponse,
+    CheckSecondaryLocksRequest, CheckSecondaryLocksResponse, CheckTxnStatusRequest, CheckTxnStatusResponse,
+    Context, GetRequest, GetResponse, KeyError, KvPair, LockInfo, MvccGetByKeyRequest, MvccGetByKeyResponse,
+    ResolveLockRequest, ResolveLockResponse, ScanLockRequest, ScanLockResponse, ScanRequest, ScanResponse,
 };
 use binlog_proto::tikvpb::tikv_server::Tikv;
 use binlog_types::Ts;
@@ -66,6 +67,7 @@ impl TikvService {
                 key: key.clone(),
                 lock_ttl: 3000,
                 txn_size: 1,
+                ..LockInfo::default()
             }),
             ..Default::default()
         };
@@ -142,6 +144,70 @@ impl Tikv for TikvService {
                 },
             };
         Ok(Response::new(answer))
+    }
+
+    async fn kv_scan_lock(
+        &self,
+        request: Request<ScanLockRequest>,
+    ) -> Result<Response<ScanLockResponse>, Status> {
+        let request = request.into_inner();
+        let mut answer = ScanLockResponse::default();
+        match self.enter("KvScanLock", request.context.as_ref(), &request.start_key).await? {
+            Err(error) => answer.region_error = Some(error),
+            Ok(region_end) => {
+                let txns = self.state.txns.lock();
+                let locks = txns.prewrites.range(request.start_key..request.end_key).map(|(_, lock)| lock);
+                let locks = locks.filter(|lock| {
+                    lock.lock_version <= request.max_version
+                        && (region_end.is_empty() || lock.key < region_end)
+                });
+                answer.locks = locks.take(request.limit as usize).cloned().collect();
+            }
+        }
+        Ok(Response::new(answer))
+    }
+
+    async fn kv_check_secondary_locks(
+        &self,
+        request: Request<CheckSecondaryLocksRequest>,
+    ) -> Result<Response<CheckSecondaryLocksResponse>, Status> {
+        let request = request.into_inner();
+        let mut answer = CheckSecondaryLocksResponse::default();
+        for key in &request.keys {
+            if let Err(error) = self.enter("KvCheckSecondaryLocks", request.context.as_ref(), key).await? {
+                return Ok(Response::new(CheckSecondaryLocksResponse {
+                    region_error: Some(error),
+                    ..Default::default()
+                }));
+            }
+            let txns = self.state.txns.lock();
+            match txns.prewrites.get(key).filter(|lock| lock.lock_version == request.start_version) {
+                Some(lock) => answer.locks.push(lock.clone()),
+                None => {
+                    let commit_ts = txns.resolved.get(key).copied().unwrap_or(0);
+                    return Ok(Response::new(CheckSecondaryLocksResponse {
+                        commit_ts,
+                        ..Default::default()
+                    }));
+                }
+            }
+        }
+        Ok(Response::new(answer))
+    }
+
+    async fn kv_resolve_lock(
+        &self,
+        request: Request<ResolveLockRequest>,
+    ) -> Result<Response<ResolveLockResponse>, Status> {
+        let request = request.into_inner();
+        let (regions, mut txns) = (self.state.regions.lock(), self.state.txns.lock());
+        let is_in_region = |key: &Bytes| regions.check(request.context.as_ref(), key).is_ok();
+        let locks = txns.prewrites.values().filter(|lock| lock.lock_version == request.start_version);
+        for key in locks.map(|lock| lock.key.clone()).filter(is_in_region).collect::<Vec<_>>() {
+            txns.prewrites.remove(&key);
+            txns.resolved.insert(key, request.commit_version);
+        }
+        Ok(Response::new(ResolveLockResponse::default()))
     }
 
     async fn mvcc_get_by_key(

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use binlog_proto::kvrpcpb::{
-    Action, CheckTxnStatusRequest, CheckTxnStatusResponse, KeyError, MvccInfo, MvccLock, MvccWrite, Op,
-    TxnNotFound,
+    Action, CheckTxnStatusRequest, CheckTxnStatusResponse, KeyError, LockInfo, MvccInfo, MvccLock, MvccWrite,
+    Op, TxnNotFound,
 };
 use binlog_types::{CommitTs, StartTs, Ts};
 use bytes::Bytes;
@@ -28,6 +28,10 @@ pub enum Outcome {
 pub(super) struct Txns {
     outcomes: BTreeMap<Bytes, BTreeMap<StartTs, Outcome>>,
     answers: BTreeMap<Bytes, MvccInfo>,
+    /// The locks of prewrites, by key.
+    pub(super) prewrites: BTreeMap<Bytes, LockInfo>,
+    /// The commit_ts with which each lock was resolved; 0: rolled back.
+    pub(super) resolved: BTreeMap<Bytes, u64>,
 }
 
 impl Txns {
@@ -87,7 +91,10 @@ impl Txns {
             Some(Outcome::RolledBack) => {}
             Some(Outcome::Locked { ttl_ms }) => {
                 let expired = Ts::new(request.current_ts).physical() >= start_ts.ts().physical() + ttl_ms;
-                if expired {
+                // TiKV never rolls back an async commit by itself.
+                let is_async = |lock: &&LockInfo| lock.use_async_commit && !request.force_sync_commit;
+                answer.lock_info = self.prewrites.get(&request.primary_key).filter(is_async).cloned();
+                if expired && answer.lock_info.is_none() {
                     self.set(request.primary_key.clone(), start_ts, Outcome::RolledBack);
                     answer.action = Action::TtlExpireRollback as i32;
                 } else {

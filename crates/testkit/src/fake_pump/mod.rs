@@ -52,6 +52,8 @@ pub struct PumpState {
     pub incarnation: u64,
     /// Records at or below this commit_ts are purged.
     pub safe_point: u64,
+    /// If the pump captures from TiKV: the commit_ts after which it began.
+    pub captured_after: Option<u64>,
     /// The schema history.
     pub schema: Vec<SchemaObject>,
     /// The schema version up to which the history is complete.
@@ -108,6 +110,7 @@ impl FakePump {
     /// When there is no free port.
     pub async fn of_cluster(name: &str, cluster: u64) -> Self {
         let state = PumpState {
+            captured_after: None,
             cluster,
             records: BTreeMap::new(),
             uuid: 1,

@@ -194,6 +194,7 @@ impl Store for FakePump {
             watermark: *self.watermark.borrow(),
             safe_point: state.safe_point,
             state: "online".to_owned(),
+            captured_after: state.captured_after,
             ..HelloResponse::default()
         }))
     }
