@@ -10,14 +10,14 @@ use binlog_proto::errorpb;
 use binlog_types::{ClusterId, CommitTs};
 
 use crate::assembly::Assembly;
-use crate::cdcpb::event::{Event as Body, LogType, Row, row::OpType};
-use crate::cdcpb::{self, ChangeDataEvent};
 use crate::change::Change;
 use crate::coverage::{Action, Coverage, End, Region};
 use crate::error::Error;
 use crate::key_range::{KeyFilter, KeyRange};
 use crate::matching::{Matching, Mismatch};
 use crate::spool::SpoolFile;
+use binlog_proto::cdcpb::event::{Event as Body, LogType, Row, row::OpType};
+use binlog_proto::cdcpb::{self, ChangeDataEvent};
 
 /// Turns what TiKV sends into committed changes, and says what to request from TiKV and PD.
 ///
@@ -47,6 +47,13 @@ pub struct MemoryLimit {
     pub max_bytes: usize,
     /// The directory for temporary files with all other changes.
     pub directory: PathBuf,
+}
+
+impl MemoryLimit {
+    /// The usual limit, with temporary files in `directory`. With it, a pump stays below 512 MB.
+    pub fn new(directory: PathBuf) -> Self {
+        MemoryLimit { max_bytes: 96 << 20, directory }
+    }
 }
 
 #[derive(Debug)]
@@ -142,6 +149,11 @@ impl ChangeFeed {
     /// call it for each message.
     pub fn resolved(&self) -> CommitTs {
         self.coverage.resolved()
+    }
+
+    /// Says in words what holds back [`resolved`](Self::resolved).
+    pub fn waits_for(&self) -> String {
+        self.coverage.waits_for()
     }
 
     /// Returns the next change at or below `resolved`, in order of (commit_ts, start_ts), then of keys. So the changes

@@ -12,7 +12,7 @@ pub enum Error {
     /// TiKV has broken its promise.
     #[error(
         "region {region}: TiKV sent a change with {transaction} after it had promised that all changes up to {resolved} \
-         were sent. The captured records may be incomplete: remove the pump's data, and capture again from a full backup"
+         were sent. The captured records may be incomplete: copy the data again from a new full backup"
     )]
     LateCommit {
         /// The region's id.
@@ -56,6 +56,40 @@ pub enum Error {
         /// The version that the store asks for.
         required_version: String,
     },
+    /// The cluster has no store to capture from.
+    #[error(
+        "PD knows no TiKV store: check that the address is that of your cluster's PD, and that TiKV is running"
+    )]
+    NoTikv,
+    /// A store is too old.
+    #[error("the store at {address} is TiKV {version}, but the capture needs version 6.5 or later")]
+    OldTikv {
+        /// The store's address.
+        address: String,
+        /// Its version.
+        version: String,
+    },
+    /// A call to PD or TiKV failed.
+    #[error(transparent)]
+    Cluster(#[from] binlog_cluster::Error),
+    /// The schema at the start cannot be read.
+    #[error("cannot read the schema from TiKV: {0}")]
+    Snapshot(binlog_cluster::FollowError),
+    /// A row, a table or a DDL job cannot be decoded.
+    #[error(
+        "cannot decode {what} at commit_ts {commit_ts}: {cause}. A newer version of this program may understand it"
+    )]
+    Undecodable {
+        /// What was decoded.
+        what: String,
+        /// When it was written.
+        commit_ts: CommitTs,
+        /// What is wrong.
+        cause: Box<binlog_catalog::Error>,
+    },
+    /// The store refused the records.
+    #[error("cannot store the captured records: {0}")]
+    Store(#[from] binlog_storage::Error),
     /// A temporary file cannot be written or read.
     #[error("cannot keep changes in a temporary file in {}: {source}", directory.display())]
     TemporaryFile {
@@ -64,4 +98,14 @@ pub enum Error {
         /// What the system says.
         source: io::Error,
     },
+}
+
+impl Error {
+    /// For `map_err`: wraps an error of the catalog. `what` is called only then.
+    pub(crate) fn undecodable(
+        what: impl FnOnce() -> String,
+        commit_ts: CommitTs,
+    ) -> impl FnOnce(binlog_catalog::Error) -> Self {
+        move |cause| Error::Undecodable { what: what(), commit_ts, cause: Box::new(cause) }
+    }
 }

@@ -1,6 +1,6 @@
 //! Ranges of TiDB's keys, in the encoding of region boundaries.
 
-use binlog_catalog::codec::encode_bytes_key;
+use binlog_catalog::codec::{Reader, decode_bytes_key, encode_bytes_key};
 use binlog_proto::metapb;
 use bytes::Bytes;
 
@@ -32,6 +32,17 @@ impl KeyRange {
         KeyRange::between(&prefix(b"_r"), &prefix(b"_s"))
     }
 
+    /// TiDB's schema.
+    pub(crate) fn of_schema() -> Self {
+        KeyRange::between(b"m", b"n")
+    }
+
+    /// The start and the end without their encoding. `None` if one of them is not an encoded key.
+    pub(crate) fn decode(&self) -> Option<(Vec<u8>, Vec<u8>)> {
+        let decode = |key: &Bytes| decode_bytes_key(&mut Reader::new(key.clone())).ok();
+        decode(&self.start).zip(decode(&self.end))
+    }
+
     pub(crate) fn of_region(region: &metapb::Region) -> Self {
         let end = if region.end_key.is_empty() { Bytes::from_static(END) } else { region.end_key.clone() };
         KeyRange { start: region.start_key.clone(), end }
@@ -40,7 +51,13 @@ impl KeyRange {
 
 /// The ranges with all rows of all tables, and with TiDB's schema.
 pub fn everything() -> Vec<KeyRange> {
-    vec![KeyRange::between(b"m", b"n"), KeyRange::between(b"t", b"u")]
+    vec![KeyRange::of_schema(), KeyRange::between(b"t", b"u")]
+}
+
+/// Splits the key of a row into the id of its table or partition, and its handle. `None` for other keys.
+pub(crate) fn split_row_key(key: &[u8]) -> Option<(i64, &[u8])> {
+    let (id, rest) = key.strip_prefix(b"t")?.split_first_chunk()?;
+    Some(((u64::from_be_bytes(*id) ^ 1 << 63) as i64, rest.strip_prefix(b"_r")?))
 }
 
 fn encode(key: &[u8]) -> Bytes {

@@ -1,44 +1,41 @@
-//! Reads the changes of a TiDB cluster from TiKV's change feed.
+//! Reads the changes of a TiDB cluster from TiKV's change feed, and makes records of them.
 //!
-//! [`ChangeFeed`] does no I/O, except for temporary files. It has three parts:
+//! [`Capture`] returns the records in batches, and [`BatchWriter`] stores them. A capture has three parts:
 //!
-//! - `coverage` decides which regions to subscribe, and knows up to which commit_ts everything has arrived;
-//! - `matching` joins prewrites and commits;
-//! - `assembly` collects all changes, and returns them by transaction.
-//!
-//! [`LockResolution`] finds the outcome of transactions that hold back the resolved timestamp. [`StoreStream`] is the
-//! connection to a store.
+//! - [`ChangeFeed`] turns TiKV's messages into committed changes, in order. `coverage` decides which regions to
+//!   subscribe, `matching` joins prewrites with commits, and `assembly` sorts the changes by transaction.
+//! - `recorder` converts the changes to records. `schema` tracks the tables and DDL jobs for it.
+//! - `subscriber` does all I/O with PD and TiKV. [`resolve_locks`] ends the transactions of dead TiDB servers.
 //!
 //! `docs/design/capture.md` explains why nothing is missing.
 
 mod assembly;
+mod batch_writer;
+mod capture;
 mod change;
 mod change_feed;
 mod coverage;
 mod error;
 mod key_range;
+mod lock_resolver;
 mod locks;
 mod matching;
+mod recorder;
+mod schema;
 mod spool;
 mod store_stream;
+mod stores;
+mod subscriber;
 
+pub use batch_writer::{BatchWriter, schema_entry};
+pub use capture::{Capture, ranges_of_tables};
 pub use change::{Change, Images};
 pub use change_feed::{ChangeFeed, MemoryLimit};
 pub use coverage::{Action, Region, Request};
 pub use error::Error;
 pub use key_range::{KeyRange, everything};
+pub use lock_resolver::resolve_locks;
 pub use locks::{AsyncCommit, Lock, LockResolution, Outcome, PrimaryStatus, Question, SecondaryStatus};
+pub use recorder::Batch;
 pub use store_stream::{Method, StoreStream};
-
-/// The messages and the client of TiKV's change feed.
-#[allow(
-    missing_docs,
-    unreachable_pub,
-    unused_qualifications,
-    clippy::all,
-    clippy::allow_attributes_without_reason,
-    reason = "generated code"
-)]
-pub mod cdcpb {
-    tonic::include_proto!("cdcpb");
-}
+pub use stores::check_stores;

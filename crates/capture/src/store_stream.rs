@@ -9,10 +9,10 @@ use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;
 use tonic::{Request as Call, Response, Status};
 
-use crate::cdcpb::change_data_client::ChangeDataClient;
-use crate::cdcpb::change_data_request::{Deregister, Register, Request as Kind};
-use crate::cdcpb::{ChangeDataEvent, ChangeDataRequest, ExtraOp, Header};
 use crate::coverage::Request;
+use binlog_proto::cdcpb::change_data_client::ChangeDataClient;
+use binlog_proto::cdcpb::change_data_request::{Deregister, Register, Request as Kind};
+use binlog_proto::cdcpb::{ChangeDataEvent, ChangeDataRequest, ExtraOp, Header};
 
 /// TiKV asks for TiCDC's version. From 4.0.8 on, it sends one resolved timestamp for many regions.
 const TICDC_VERSION: &str = "6.5.0";
@@ -38,18 +38,18 @@ pub struct StoreStream {
 impl StoreStream {
     /// Opens a stream to a store. Returns at once. If the store cannot be reached, the returned messages end with the error.
     pub fn open(
-        channel: Channel,
+        channel: impl Future<Output = Result<Channel, Status>> + Send + 'static,
         cluster: ClusterId,
         method: Method,
     ) -> (Self, impl Stream<Item = Result<ChangeDataEvent, Status>> + Send + 'static) {
         let (requests, receiver) = unbounded_channel();
-        let mut client = ChangeDataClient::new(channel)
-            // One message has all changes of a command, whatever their size.
-            .max_decoding_message_size(usize::MAX)
-            .accept_compressed(CompressionEncoding::Gzip);
         let mut call = Call::new(UnboundedReceiverStream::new(receiver));
         // TiKV answers only after the first request, so do not wait for the answer here.
         let answer = async move {
+            let mut client = ChangeDataClient::new(channel.await?)
+                // One message has all changes of a command, whatever their size.
+                .max_decoding_message_size(usize::MAX)
+                .accept_compressed(CompressionEncoding::Gzip);
             let answer = match method {
                 Method::V2 => {
                     let features = MetadataValue::from_static("stream-multiplexing");

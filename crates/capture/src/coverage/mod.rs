@@ -131,6 +131,19 @@ impl Coverage {
         subscribed.chain(self.pieces.resolved()).min().unwrap_or_default()
     }
 
+    pub(crate) fn waits_for(&self) -> String {
+        let resolved = self.resolved();
+        let Some(slowest) = self.subscriptions.values().find(|s| s.resolved == resolved) else {
+            return "PD to name the regions of some keys".to_owned();
+        };
+        let doing = match slowest.state {
+            State::Planned { .. } => "is not subscribed yet",
+            State::Scanning => "is being scanned for older changes",
+            State::Live => "probably has an open transaction",
+        };
+        format!("region {} on store {}, which {doing}", slowest.region.id, slowest.region.store)
+    }
+
     /// Takes PD's answer to [`Action::FindRegions`]. Without any region, the request has failed.
     pub(crate) fn regions_found(&mut self, regions: Vec<Region>, now: Duration) {
         let Some(mut answered) = self.asked.take() else { return };

@@ -19,9 +19,9 @@ use std::io;
 use binlog_types::{CommitTs, RecordId, StartTs};
 
 use crate::assembly::Assembly;
-use crate::cdcpb::event::{LogType, Row, row::OpType};
 use crate::change::{Change, Images};
 use crate::spool::{SortedRun, SpoolFile};
+use binlog_proto::cdcpb::event::{LogType, Row, row::OpType};
 
 /// Why a subscription cannot continue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

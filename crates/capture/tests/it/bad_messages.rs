@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use binlog_capture::cdcpb::event::{Entries, Event as Body, LogType, Row, row::OpType};
-use binlog_capture::cdcpb::{ChangeDataEvent, Event, ResolvedTs};
 use binlog_capture::{Action, ChangeFeed, Error, MemoryLimit, Region, everything};
+use binlog_proto::cdcpb::event::{Entries, Event as Body, LogType, Row, row::OpType};
+use binlog_proto::cdcpb::{ChangeDataEvent, Event, ResolvedTs};
 use binlog_proto::metapb;
 use binlog_types::CommitTs;
 

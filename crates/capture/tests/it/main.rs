@@ -2,8 +2,8 @@
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "helpers of tests")]
 
 mod bad_messages;
+mod dead_transactions;
 mod model;
-mod player;
 mod random_schedules;
 mod recordings;
 mod stream;

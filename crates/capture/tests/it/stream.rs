@@ -1,13 +1,14 @@
 //! Streams to stores of different versions.
 
+use std::future::ready;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::time::Duration;
 
-use binlog_capture::cdcpb::change_data_request::Request as Kind;
-use binlog_capture::cdcpb::change_data_server::{ChangeData, ChangeDataServer};
-use binlog_capture::cdcpb::{ChangeDataEvent, ChangeDataRequest, ResolvedTs};
 use binlog_capture::{KeyRange, Method, Request, StoreStream};
+use binlog_proto::cdcpb::change_data_request::Request as Kind;
+use binlog_proto::cdcpb::change_data_server::{ChangeData, ChangeDataServer};
+use binlog_proto::cdcpb::{ChangeDataEvent, ChangeDataRequest, ResolvedTs};
 use binlog_proto::metapb::RegionEpoch;
 use binlog_types::{ClusterId, CommitTs};
 use futures::{Stream, StreamExt as _};
@@ -91,7 +92,7 @@ async fn next(
 
 #[tokio::test]
 async fn a_subscription_begins_and_ends() {
-    let (stream, messages) = StoreStream::open(start(true).await, ClusterId(7), Method::V2);
+    let (stream, messages) = StoreStream::open(ready(Ok(start(true).await)), ClusterId(7), Method::V2);
     let mut messages = Box::pin(messages);
     stream.subscribe(&request());
     assert_eq!(next(&mut messages).await, Ok((vec![5], 3, 40)));
@@ -104,11 +105,11 @@ async fn a_subscription_begins_and_ends() {
 #[tokio::test]
 async fn old_stores_have_only_the_first_method() {
     let store = start(false).await;
-    let (stream, messages) = StoreStream::open(store.clone(), ClusterId(7), Method::V2);
+    let (stream, messages) = StoreStream::open(ready(Ok(store.clone())), ClusterId(7), Method::V2);
     stream.subscribe(&request());
     assert_eq!(next(&mut Box::pin(messages)).await, Err(Code::Unimplemented));
 
-    let (stream, messages) = StoreStream::open(store, ClusterId(7), Method::V1);
+    let (stream, messages) = StoreStream::open(ready(Ok(store)), ClusterId(7), Method::V1);
     stream.subscribe(&request());
     assert_eq!(next(&mut Box::pin(messages)).await, Ok((vec![5], 3, 40)));
     assert!(!stream.unsubscribe(5, 3));

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use binlog_capture::cdcpb::event::{Entries, Event as Body, LogType, Row};
-use binlog_capture::cdcpb::{ChangeDataEvent, Congested, Error, Event, ResolvedTs};
 use binlog_capture::{KeyRange, Request};
+use binlog_proto::cdcpb::event::{Entries, Event as Body, LogType, Row};
+use binlog_proto::cdcpb::{ChangeDataEvent, Congested, Error, Event, ResolvedTs};
 use binlog_proto::errorpb::{EpochNotMatch, NotLeader, RegionNotFound, ServerIsBusy};
 use binlog_proto::metapb::Peer;
 use rand::Rng as _;

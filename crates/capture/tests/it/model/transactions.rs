@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use binlog_capture::cdcpb::event::{LogType, Row, row::OpType};
 use binlog_capture::{Images, KeyRange};
+use binlog_proto::cdcpb::event::{LogType, Row, row::OpType};
 use binlog_types::{CommitTs, RecordId, StartTs, Ts};
 use rand::Rng as _;
 use rand::rngs::SmallRng;

@@ -1,0 +1,114 @@
+//! The whole capture: from TiKV's change feed to batches of records.
+
+use binlog_catalog::TableFilter;
+use binlog_catalog::meta::JOB_TABLE_ID;
+use binlog_cluster::{FollowError, PdClient, SchemaSnapshot, TikvClient};
+use binlog_types::CommitTs;
+
+use crate::change_feed::{ChangeFeed, MemoryLimit};
+use crate::error::Error;
+use crate::key_range::KeyRange;
+use crate::lock_resolver::resolve_locks;
+use crate::recorder::{Batch, Recorder};
+use crate::schema::Schema;
+use crate::subscriber::Subscriber;
+
+/// Reads the transactions of a cluster from TiKV, in order.
+///
+/// The caller must keep TiKV's GC from passing the position of the capture. TiKV would not report the deleted versions.
+#[derive(Debug)]
+pub struct Capture {
+    subscriber: Subscriber,
+    recorder: Recorder,
+}
+
+impl Capture {
+    /// Reads the schema at `after`, for a capture that begins there.
+    ///
+    /// # Errors
+    /// When PD or TiKV fails, or the schema is invalid.
+    pub async fn read_schema(pd: &PdClient, after: CommitTs) -> Result<SchemaSnapshot, Error> {
+        let tikv = TikvClient::new(pd.clone());
+        let snapshot = match SchemaSnapshot::read(&tikv, after.ts()).await {
+            // Nobody else may ever resolve the lock of a dead TiDB.
+            Err(FollowError::Cluster(binlog_cluster::Error::KeyLocked { .. })) => {
+                resolve_locks(pd, &tikv, &KeyRange::of_schema(), after.ts()).await?;
+                SchemaSnapshot::read(&tikv, after.ts()).await
+            }
+            snapshot => snapshot,
+        };
+        snapshot.map_err(Error::Snapshot)
+    }
+
+    /// Creates a capture of the transactions after the moment of `snapshot`. `ranges` come from
+    /// [`everything`](crate::everything) or [`ranges_of_tables`].
+    ///
+    /// # Errors
+    /// When the snapshot has an invalid database or table.
+    pub fn new(
+        pd: PdClient,
+        snapshot: &SchemaSnapshot,
+        ranges: Vec<KeyRange>,
+        limit: MemoryLimit,
+    ) -> Result<Self, Error> {
+        Ok(Self::with_schema(pd, Schema::new(snapshot, None)?, snapshot.ts.into(), ranges, limit))
+    }
+
+    fn with_schema(
+        pd: PdClient,
+        schema: Schema,
+        after: CommitTs,
+        ranges: Vec<KeyRange>,
+        limit: MemoryLimit,
+    ) -> Self {
+        let recorder = Recorder::new(schema, after, limit.directory.clone());
+        Capture { subscriber: Subscriber::new(pd, ChangeFeed::new(ranges, after, limit)), recorder }
+    }
+
+    /// Waits for the next batch. If nothing commits, batches without records advance the position. Cancel safe.
+    ///
+    /// This blocks its thread while it converts rows and writes temporary files.
+    ///
+    /// # Errors
+    /// Only if repeating a request cannot help. Do not use this capture any longer.
+    pub async fn next(&mut self) -> Result<Batch, Error> {
+        tokio::task::yield_now().await;
+        // Keep receiving while there is a backlog. If TiKV's buffer runs full, it drops subscriptions.
+        self.subscriber.poll()?;
+        while self.recorder.complete_through() >= self.subscriber.resolved {
+            self.subscriber.wait().await?;
+        }
+        self.recorder.next_batch(&mut self.subscriber.feed, self.subscriber.resolved)
+    }
+
+    /// Says in words what the capture waits for.
+    pub fn waits_for(&self) -> String {
+        self.subscriber.feed.waits_for()
+    }
+}
+
+/// Finds the key ranges that a capture needs for the selected tables, from `snapshot` up to `through`.
+///
+/// A table gets new keys by TRUNCATE and by changes of its partitions. So this first captures only the schema.
+///
+/// # Errors
+/// As [`Capture::next`].
+pub async fn ranges_of_tables(
+    pd: PdClient,
+    snapshot: &SchemaSnapshot,
+    through: CommitTs,
+    tables: TableFilter,
+    limit: MemoryLimit,
+) -> Result<Vec<KeyRange>, Error> {
+    let ranges = |ids: Vec<i64>| {
+        let tables =
+            ids.into_iter().filter(|id| *id < JOB_TABLE_ID).chain([JOB_TABLE_ID]).map(KeyRange::of_table);
+        [KeyRange::of_schema()].into_iter().chain(tables).collect()
+    };
+    let schema = Schema::new(snapshot, Some(tables))?;
+    let mut capture = Capture::with_schema(pd, schema, snapshot.ts.into(), ranges(Vec::new()), limit);
+    while capture.recorder.complete_through() < through {
+        capture.next().await?;
+    }
+    Ok(ranges(capture.recorder.schema().selected_ids()))
+}

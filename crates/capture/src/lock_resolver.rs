@@ -1,0 +1,109 @@
+//! Ends the transactions of dead TiDB servers. [`LockResolution`] decides; this file asks TiKV.
+
+use std::collections::BTreeMap;
+
+use binlog_cluster::{CheckTxnStatus, Error, PdClient, SecondaryLocks, TikvClient, TxnStatus};
+use binlog_proto::kvrpcpb::{LockInfo, Op};
+use binlog_types::{CommitTs, StartTs, Ts};
+
+use crate::key_range::KeyRange;
+use crate::locks::{AsyncCommit, Lock, LockResolution, Outcome, PrimaryStatus, Question, SecondaryStatus};
+
+/// Resolves the locks in `range` of transactions that started at or before `through`, and have ended or expired.
+/// Returns true if it has met a transaction that may still commit. It stops there.
+///
+/// # Errors
+/// When PD or TiKV fails.
+pub async fn resolve_locks(
+    pd: &PdClient,
+    tikv: &TikvClient,
+    range: &KeyRange,
+    through: Ts,
+) -> Result<bool, Error> {
+    let Some((start, end)) = range.decode() else { return Ok(false) };
+    // TiKV refuses timestamps that PD has not handed out yet.
+    let through = through.min(pd.ts().await?);
+    let mut next_key = Some(start);
+    while let Some(start) = next_key {
+        let locks;
+        (locks, next_key) = tikv.scan_locks(&start, &end, through).await?;
+        // Other locks, such as pessimistic ones, do not hold back the resolved timestamp.
+        let prewrites =
+            locks.iter().filter(|lock| matches!(Op::try_from(lock.lock_type), Ok(Op::Put | Op::Del)));
+        let transactions: BTreeMap<u64, &LockInfo> =
+            prewrites.map(|lock| (lock.lock_version, lock)).collect();
+        let mut any_alive = false;
+        for (start_ts, lock) in transactions {
+            let start_ts = StartTs::new(start_ts);
+            let commit_ts = match find_outcome(pd, tikv, start_ts, lock).await? {
+                Outcome::Alive => {
+                    any_alive = true;
+                    continue;
+                }
+                Outcome::Committed(commit_ts) => Some(commit_ts),
+                Outcome::RolledBack => None,
+            };
+            tikv.resolve_locks(&lock.key, start_ts, commit_ts).await?;
+            tracing::info!(%start_ts, committed = commit_ts.is_some(), "resolved locks that TiDB had left behind");
+        }
+        if any_alive {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+async fn find_outcome(
+    pd: &PdClient,
+    tikv: &TikvClient,
+    start_ts: StartTs,
+    lock: &LockInfo,
+) -> Result<Outcome, Error> {
+    let mut resolution =
+        LockResolution::new(Lock { start_ts, primary: lock.primary_lock.clone(), ttl_ms: lock.lock_ttl });
+    loop {
+        let outcome = match resolution.question().clone() {
+            Question::Primary { rollback_if_not_exist, force_sync_commit } => {
+                let (primary, now) = (lock.primary_lock.to_vec(), pd.ts().await?);
+                let check =
+                    CheckTxnStatus { primary, start_ts, now, rollback_if_not_exist, force_sync_commit };
+                let (status, async_lock) = tikv.check_primary_lock(&check).await?;
+                resolution.primary_checked(primary_status(status, async_lock), now)
+            }
+            Question::Secondaries(keys) => {
+                let answers = tikv.check_secondary_locks(keys, start_ts).await?;
+                resolution.secondaries_checked(&answers.iter().map(secondary_status).collect::<Vec<_>>())
+            }
+        };
+        if let Some(outcome) = outcome {
+            return Ok(outcome);
+        }
+    }
+}
+
+fn primary_status(status: TxnStatus, async_lock: Option<LockInfo>) -> PrimaryStatus {
+    let async_commit = async_lock.map(|lock| AsyncCommit {
+        min_commit_ts: CommitTs::new(lock.min_commit_ts),
+        secondaries: lock.secondaries,
+    });
+    match status {
+        TxnStatus::Locked { ttl_ms } => PrimaryStatus::Locked { ttl_ms, async_commit },
+        TxnStatus::Committed(commit_ts) => PrimaryStatus::Committed(commit_ts),
+        // TiDB's GC resolves all locks before it deletes an outcome. This transaction still has a lock.
+        TxnStatus::RolledBack | TxnStatus::RolledBackUnseen => PrimaryStatus::RolledBack,
+        TxnStatus::NotFound => PrimaryStatus::NotFound,
+    }
+}
+
+fn secondary_status(answer: &SecondaryLocks) -> SecondaryStatus {
+    match answer {
+        SecondaryLocks::Locked(locks) => {
+            let highest = locks.iter().map(|lock| CommitTs::new(lock.min_commit_ts)).max();
+            SecondaryStatus::Locked {
+                min_commit_ts: highest.filter(|_| locks.iter().all(|lock| lock.use_async_commit)),
+            }
+        }
+        SecondaryLocks::Committed(commit_ts) => SecondaryStatus::Committed(*commit_ts),
+        SecondaryLocks::RolledBack => SecondaryStatus::RolledBack,
+    }
+}

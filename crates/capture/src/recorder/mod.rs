@@ -1,0 +1,205 @@
+//! Converts the committed changes to records and schema objects. Does no I/O, except for temporary files.
+//!
+//! **Invariant:** a record depends only on what TiKV has, not on when or by whom it was captured.
+
+mod payload;
+mod rows;
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::VecDeque;
+use std::io;
+use std::path::PathBuf;
+
+use binlog_catalog::meta::JOB_TABLE_ID;
+use binlog_proto::PrewriteBody;
+use binlog_proto::store::SchemaObject;
+use binlog_types::{CommitTs, Fragment, RecordId, SchemaVersion, StartTs};
+use bytes::Bytes;
+use prost::Message as _;
+
+use self::payload::Payload;
+use self::rows::TransactionRows;
+use crate::change::Change;
+use crate::change_feed::ChangeFeed;
+use crate::error::Error;
+use crate::key_range::split_row_key;
+use crate::schema::{Schema, SchemaWrites};
+
+/// A batch ends after about this many bytes were read or produced.
+const BATCH_BYTES: usize = 4 << 20;
+/// The size of a fragment's payload.
+const FRAGMENT_BYTES: usize = 1 << 20;
+
+/// The next part of the stream. Store the schema objects before the records.
+#[derive(Debug, Default)]
+pub struct Batch {
+    /// New objects of the schema history.
+    pub schema_objects: Vec<SchemaObject>,
+    /// With these objects, the history is complete up to this version.
+    pub schema_version: SchemaVersion,
+    /// The records, in order. The last one may continue in the next batch.
+    pub fragments: Vec<Fragment>,
+    /// All records at or below this commit_ts are in this batch or an earlier one.
+    pub complete_through: CommitTs,
+}
+
+#[derive(Debug)]
+pub(crate) struct Recorder {
+    schema: Schema,
+    /// The transaction whose changes are being read.
+    open: Option<OpenTransaction>,
+    /// Finished records that have not been returned completely.
+    ready: VecDeque<ReadyRecord>,
+    complete_through: CommitTs,
+    directory: PathBuf,
+}
+
+#[derive(Debug)]
+struct OpenTransaction {
+    id: RecordId,
+    rows: TransactionRows,
+    schema_writes: SchemaWrites,
+}
+
+#[derive(Debug)]
+struct ReadyRecord {
+    id: RecordId,
+    /// The schema version of the rows. `None` for a DDL.
+    row_version: Option<SchemaVersion>,
+    payload: Payload,
+    next_sequence: u32,
+}
+
+impl Recorder {
+    pub(crate) fn new(schema: Schema, after: CommitTs, directory: PathBuf) -> Self {
+        Recorder { schema, open: None, ready: VecDeque::new(), complete_through: after, directory }
+    }
+
+    pub(crate) fn complete_through(&self) -> CommitTs {
+        self.complete_through
+    }
+
+    pub(crate) fn schema(&self) -> &Schema {
+        &self.schema
+    }
+
+    /// Converts the next changes at or below `resolved`.
+    pub(crate) fn next_batch(&mut self, feed: &mut ChangeFeed, resolved: CommitTs) -> Result<Batch, Error> {
+        self.convert(|| feed.next_change(resolved), resolved)
+    }
+
+    fn convert(
+        &mut self,
+        mut next_change: impl FnMut() -> Result<Option<Change>, Error>,
+        resolved: CommitTs,
+    ) -> Result<Batch, Error> {
+        let (mut batch, mut bytes) = (Batch::default(), 0);
+        while bytes < BATCH_BYTES {
+            if let Some(fragment) = self.next_fragment().map_err(|source| self.file_error(source))? {
+                bytes += fragment.size();
+                batch.fragments.push(fragment);
+            } else if let Some(change) = next_change()? {
+                bytes += change.images.memory(&change.key);
+                if self.open.as_ref().is_some_and(|open| open.id != change.transaction) {
+                    self.finish_transaction(&mut batch)?;
+                }
+                self.add(change)?;
+            } else if self.open.is_some() {
+                self.finish_transaction(&mut batch)?;
+            } else {
+                self.complete_through = resolved;
+                break;
+            }
+        }
+        let unfinished =
+            self.ready.front().map(|record| record.id).or(self.open.as_ref().map(|open| open.id));
+        if let Some(id) = unfinished {
+            self.complete_through = id.commit_ts.ts().prev().into();
+        }
+        Ok(Batch { schema_version: self.schema.version(), complete_through: self.complete_through, ..batch })
+    }
+
+    fn add(&mut self, change: Change) -> Result<(), Error> {
+        let Change { transaction: id, key, images } = change;
+        let open = self.open.get_or_insert_with(|| OpenTransaction {
+            id,
+            rows: TransactionRows::default(),
+            schema_writes: SchemaWrites::default(),
+        });
+        let error = |what: &'static str| Error::undecodable(move || what.to_owned(), id.commit_ts);
+        match split_row_key(&key) {
+            None => open.schema_writes.add_key(&key, images.new).map_err(error("a change of the schema")),
+            Some((JOB_TABLE_ID, _)) => open.schema_writes.add_job_row(images).map_err(error("a DDL job")),
+            Some((key_id, handle)) => {
+                let Some(target) = self.schema.target(key_id) else { return Ok(()) };
+                let row = target.converter.convert(
+                    handle,
+                    images.old.map(Bytes::from),
+                    images.new.map(Bytes::from),
+                );
+                let row =
+                    row.map_err(Error::undecodable(|| format!("a row of {}", target.name), id.commit_ts))?;
+                let added = row.map_or(Ok(()), |row| open.rows.add(target.id, row, &self.directory));
+                added.map_err(|source| self.file_error(source))
+            }
+        }
+    }
+
+    fn finish_transaction(&mut self, batch: &mut Batch) -> Result<(), Error> {
+        let Some(OpenTransaction { mut id, rows, schema_writes }) = self.open.take() else { return Ok(()) };
+        let (version, commit_ts) = (self.schema.version(), id.commit_ts);
+        let mut push = |payload, row_version| {
+            self.ready.push_back(ReadyRecord { id, row_version, payload, next_sequence: 0 });
+            // If one transaction completes several DDLs, each record needs an identity of its own.
+            id.start_ts = StartTs::new(id.start_ts.raw() + 1);
+        };
+        if let Some(payload) = rows.finish(version) {
+            push(payload, Some(version));
+        }
+        if schema_writes.is_empty() {
+            return Ok(());
+        }
+        let update = self.schema.apply(schema_writes, commit_ts);
+        let update = update.map_err(Error::undecodable(|| "a change of the schema".to_owned(), commit_ts))?;
+        batch.schema_objects.extend(update.objects);
+        for job in update.done_jobs {
+            // Readers take the state 1 for an early binlog of a job that is not done yet.
+            let ddl_schema_state = if job.schema_state == 1 { 0 } else { job.schema_state };
+            let body = PrewriteBody {
+                prewrite_value: None,
+                ddl_query: Some(job.query.into()),
+                ddl_job_id: job.id,
+                ddl_schema_state,
+            };
+            push(Payload::from(body.encode_to_vec()), None);
+        }
+        Ok(())
+    }
+
+    fn next_fragment(&mut self) -> io::Result<Option<Fragment>> {
+        let Some(record) = self.ready.front_mut() else { return Ok(None) };
+        let payload = record.payload.take(FRAGMENT_BYTES)?;
+        let fragment = Fragment {
+            start_ts: record.id.start_ts,
+            commit_ts: record.id.commit_ts,
+            schema_version: record.row_version.unwrap_or_default(),
+            ddl: record.row_version.is_none(),
+            fake: false,
+            sequence: record.next_sequence,
+            last: record.payload.len() == 0,
+            extra: Bytes::new(),
+            payload,
+        };
+        record.next_sequence += 1;
+        if fragment.last {
+            self.ready.pop_front();
+        }
+        Ok(Some(fragment))
+    }
+
+    fn file_error(&self, source: io::Error) -> Error {
+        Error::TemporaryFile { directory: self.directory.clone(), source }
+    }
+}

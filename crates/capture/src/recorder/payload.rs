@@ -1,0 +1,82 @@
+//! The payload of a record, as pieces in memory and in a temporary file.
+
+use std::collections::VecDeque;
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt as _;
+use std::sync::Arc;
+
+use bytes::{Buf as _, Bytes};
+
+#[derive(Debug, Default)]
+pub(super) struct Payload {
+    pieces: VecDeque<Piece>,
+    len: u64,
+}
+
+#[derive(Debug)]
+enum Piece {
+    Memory(Bytes),
+    File { file: Arc<File>, offset: u64, len: u64 },
+}
+
+impl From<Vec<u8>> for Payload {
+    fn from(bytes: Vec<u8>) -> Self {
+        let mut payload = Payload::default();
+        payload.push(bytes);
+        payload
+    }
+}
+
+impl Payload {
+    /// How many bytes have not been taken yet.
+    pub(super) fn len(&self) -> u64 {
+        self.len
+    }
+
+    pub(super) fn push(&mut self, bytes: impl Into<Bytes>) {
+        let bytes = bytes.into();
+        if !bytes.is_empty() {
+            self.len += bytes.len() as u64;
+            self.pieces.push_back(Piece::Memory(bytes));
+        }
+    }
+
+    pub(super) fn push_file(&mut self, file: Arc<File>, offset: u64, len: u64) {
+        self.len += len;
+        self.pieces.push_back(Piece::File { file, offset, len });
+    }
+
+    pub(super) fn append(&mut self, other: Payload) {
+        self.len += other.len;
+        self.pieces.extend(other.pieces);
+    }
+
+    /// Removes the first `max_bytes`, or all bytes if there are fewer.
+    pub(super) fn take(&mut self, max_bytes: usize) -> io::Result<Bytes> {
+        let wanted = self.len.min(max_bytes as u64) as usize;
+        let mut out = Vec::with_capacity(wanted);
+        while let Some(piece) = self.pieces.front_mut().filter(|_| out.len() < wanted) {
+            let (start, room) = (out.len(), wanted - out.len());
+            let is_used_up = match piece {
+                Piece::Memory(bytes) => {
+                    out.extend_from_slice(&bytes[..room.min(bytes.len())]);
+                    bytes.advance(out.len() - start);
+                    bytes.is_empty()
+                }
+                Piece::File { file, offset, len } => {
+                    let taken = (*len).min(room as u64);
+                    out.resize(start + taken as usize, 0);
+                    file.read_exact_at(&mut out[start..], *offset)?;
+                    (*offset, *len) = (*offset + taken, *len - taken);
+                    *len == 0
+                }
+            };
+            if is_used_up {
+                self.pieces.pop_front();
+            }
+        }
+        self.len -= wanted as u64;
+        Ok(out.into())
+    }
+}

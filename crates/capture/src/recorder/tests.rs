@@ -1,0 +1,174 @@
+//! Converts made-up changes, and reads the records as a drainer does.
+
+use binlog_catalog::codec::Datum;
+use binlog_catalog::meta::{self, JobSpec, job_type};
+use binlog_catalog::{
+    ChangeKind, ColumnType, Database, Event, Interpreted, Interpreter, Start, Table, TableBuilder,
+};
+use binlog_cluster::SchemaSnapshot;
+use binlog_types::{TableId, Ts};
+
+use super::*;
+use crate::change::Images;
+
+/// The columns have the ids 1, 2 and 3.
+fn table(id: i64) -> Table {
+    TableBuilder::new(TableId(id), "t", SchemaVersion(0))
+        .column("id", ColumnType::bigint().not_null())
+        .column("code", ColumnType::int())
+        .column("note", ColumnType::text())
+        .primary_key(&["id"])
+        .unique("code", &["code"])
+        .build()
+}
+
+fn stored(columns: &[(i64, Datum)]) -> Box<[u8]> {
+    let mut row = Vec::new();
+    for (id, datum) in columns {
+        Datum::Int(*id).encode(&mut row);
+        datum.encode(&mut row);
+    }
+    row.into()
+}
+
+fn row_key(table: i64, id: i64) -> Box<[u8]> {
+    let sortable = |number: i64| (number as u64 ^ 1 << 63).to_be_bytes();
+    [&b"t"[..], &sortable(table), b"_r", &sortable(id)].concat().into()
+}
+
+type Write = (Box<[u8]>, Images);
+
+/// The change of a row, by its old and new `code`.
+fn code(table: i64, id: i64, old: Option<i64>, new: Option<i64>) -> Write {
+    let image = |code: Option<i64>| code.map(|code| stored(&[(2, Datum::Int(code))]));
+    (row_key(table, id), Images { old: image(old), new: image(new) })
+}
+
+fn put(key: Bytes, value: Option<Vec<u8>>) -> Write {
+    (key.as_ref().into(), Images { new: value.map(Into::into), old: Some([1].into()) })
+}
+
+/// The writes of a DDL step that leaves `table`.
+fn step(version: i64, table: &Table) -> Vec<Write> {
+    let table = put(meta::table_key(2, table.id), Some(meta::table_json(table)));
+    vec![table, put(meta::diff_key(SchemaVersion(version)), Some(b"{}".to_vec()))]
+}
+
+fn done_job(job_type: u8, schema_version: i64, table: &Table) -> Write {
+    let spec = JobSpec {
+        id: 90,
+        job_type,
+        schema_id: 2,
+        schema_name: "d",
+        table_id: 10,
+        query: "ALTER …",
+        schema_version,
+        table: Some(table),
+        ..JobSpec::default()
+    };
+    let row = stored(&[(5, Datum::Bytes(meta::job_json(&spec).into()))]);
+    (row_key(JOB_TABLE_ID, 90), Images { old: None, new: Some(row) })
+}
+
+/// Converts the transactions, and describes each event: the kinds of its changes, or that it is a DDL.
+fn events(transactions: Vec<Vec<Write>>) -> Vec<String> {
+    let database = meta::database_json(&Database { id: 2, name: "d".into(), ..Database::default() });
+    let first = meta::table_object(
+        &meta::table_key(2, TableId(10)),
+        2,
+        &meta::table_json(&table(10)),
+        SchemaVersion(0),
+    );
+    let objects = vec![meta::database_object(&database, SchemaVersion(0)).unwrap(), first.unwrap().unwrap()];
+    let snapshot = SchemaSnapshot { ts: Ts::new(5), version: SchemaVersion(1), objects };
+    let mut recorder =
+        Recorder::new(Schema::new(&snapshot, None).unwrap(), CommitTs::new(5), std::env::temp_dir());
+    let mut changes = transactions.into_iter().zip(1..).flat_map(|(writes, number)| {
+        let transaction =
+            RecordId { commit_ts: CommitTs::new(10 * number), start_ts: StartTs::new(10 * number - 5) };
+        writes.into_iter().map(move |(key, images)| Change { transaction, key, images })
+    });
+    let mut reader = Interpreter::new(Start::Version(SchemaVersion(1)));
+    reader.add_schema_objects(snapshot.objects, snapshot.version).unwrap();
+    let (mut events, mut payload) = (Vec::new(), Vec::new());
+    while recorder.complete_through() < CommitTs::MAX {
+        let before = recorder.complete_through();
+        let batch = recorder.convert(|| Ok(changes.next()), CommitTs::MAX).unwrap();
+        assert!(batch.fragments.iter().all(|fragment| fragment.commit_ts > before));
+        assert!(batch.fragments.iter().map(Fragment::size).sum::<usize>() < 2 * BATCH_BYTES);
+        reader.add_schema_objects(batch.schema_objects, batch.schema_version).unwrap();
+        for fragment in batch.fragments {
+            payload.extend_from_slice(&fragment.payload);
+            if fragment.last {
+                let body = PrewriteBody::decode(Bytes::from(std::mem::take(&mut payload))).unwrap();
+                describe(&mut reader, &fragment, &body, &mut events);
+            }
+        }
+    }
+    events
+}
+
+fn describe(reader: &mut Interpreter, record: &Fragment, body: &PrewriteBody, events: &mut Vec<String>) {
+    match reader.interpret(record.start_ts, record.commit_ts, body).unwrap() {
+        Interpreted::Event(Event::Ddl(_)) => events.push("ddl".to_owned()),
+        Interpreted::Event(Event::Transaction(transaction)) => {
+            let kinds = transaction.changes.iter().map(|change| match change.kind {
+                ChangeKind::Insert(_) => 'I',
+                ChangeKind::Update { .. } => 'U',
+                ChangeKind::Delete(_) => 'D',
+            });
+            events.push(kinds.collect());
+        }
+        Interpreted::EarlyIndexDrop(_) => {
+            events.push("index drop".to_owned());
+            describe(reader, record, body, events);
+        }
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn rows_get_an_order_in_which_unique_values_never_collide() {
+    let one_update =
+        vec![code(10, 1, None, Some(7)), code(10, 2, Some(7), Some(8)), code(10, 3, Some(8), None)];
+    let swap = vec![code(10, 1, Some(7), Some(8)), code(10, 2, Some(8), Some(7))];
+    let of_no_table = vec![code(99, 1, None, Some(1))];
+    assert_eq!(events(vec![one_update, swap, of_no_table]), ["DUI", "DDII"]);
+}
+
+#[test]
+fn a_large_transaction_goes_through_a_file() {
+    let note = || Some(stored(&[(3, Datum::Bytes(vec![b'x'; 100_000].into()))]));
+    let row = |id| {
+        (
+            row_key(10, id),
+            if id % 2 == 0 { Images { old: None, new: note() } } else { Images { old: note(), new: None } },
+        )
+    };
+    let expected = ["D".repeat(100) + &"I".repeat(100), "I".to_owned()];
+    assert_eq!(events(vec![(0..200).map(row).collect(), vec![code(10, 1, None, Some(1))]]), expected);
+}
+
+#[test]
+fn a_unique_index_is_dropped_before_the_rows_that_violate_it() {
+    let mut dropping = table(10);
+    dropping.indexes.iter_mut().filter(|index| !index.primary).for_each(|index| index.public = false);
+    let mut dropped = table(10);
+    dropped.indexes.retain(|index| index.primary);
+    let duplicates = vec![code(10, 1, None, Some(7)), code(10, 2, None, Some(7))];
+    let last_step = [step(3, &dropped), vec![done_job(job_type::DROP_INDEX, 3, &dropped)]].concat();
+    let (key, images) = done_job(job_type::DROP_INDEX, 3, &dropped);
+    let written_again = vec![(key, Images { old: images.new.clone(), ..images })];
+    assert_eq!(
+        events(vec![step(2, &dropping), duplicates, last_step, written_again]),
+        ["index drop", "II", "ddl"]
+    );
+}
+
+#[test]
+fn a_table_keeps_its_old_id_until_the_job_is_done() {
+    let new_id = [vec![put(meta::table_key(2, TableId(10)), None)], step(2, &table(11))].concat();
+    let done = vec![done_job(job_type::REMOVE_PARTITIONING, 3, &table(11))];
+    let insert = |id| vec![code(11, id, None, Some(id))];
+    assert_eq!(events(vec![new_id, insert(1), done, insert(2)]), ["I", "ddl", "I"]);
+}

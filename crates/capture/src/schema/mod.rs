@@ -1,0 +1,103 @@
+//! Tracks TiDB's databases and tables through the changes of their keys, and finds the moment of each DDL.
+//!
+//! Each step of a DDL is one transaction. It writes the changed tables, a schema diff with a new version, and the
+//! job's row. Readers learn of the DDL with the step that marks the job as done.
+
+mod tables;
+mod writes;
+
+use binlog_catalog::meta::{self, JobStep};
+use binlog_catalog::{Error as CatalogError, TableFilter};
+use binlog_cluster::SchemaSnapshot;
+use binlog_proto::store::{ObjectKind, SchemaObject};
+use binlog_types::{CommitTs, SchemaVersion};
+
+pub(crate) use self::tables::RowTarget;
+use self::tables::Tables;
+pub(crate) use self::writes::SchemaWrites;
+use crate::error::Error;
+
+/// The schema after the last transaction that was converted.
+#[derive(Debug)]
+pub(crate) struct Schema {
+    version: SchemaVersion,
+    tables: Tables,
+}
+
+/// What readers must learn from a transaction.
+#[derive(Debug, Default)]
+pub(crate) struct SchemaUpdate {
+    /// New objects for the schema history.
+    pub(crate) objects: Vec<SchemaObject>,
+    /// The DDLs that the transaction has completed.
+    pub(crate) done_jobs: Vec<JobStep>,
+}
+
+impl Schema {
+    /// Starts with a snapshot. With a `selection`, also collects [`Schema::selected_ids`].
+    pub(crate) fn new(snapshot: &SchemaSnapshot, selection: Option<TableFilter>) -> Result<Self, Error> {
+        let mut tables = Tables::new(selection);
+        let filled = tables.replace(&[], &snapshot.objects, true);
+        filled.map_err(Error::undecodable(|| "the schema".to_owned(), snapshot.ts.into()))?;
+        Ok(Schema { version: snapshot.version, tables })
+    }
+
+    /// The last schema version that has become visible.
+    pub(crate) fn version(&self) -> SchemaVersion {
+        self.version
+    }
+
+    /// The table to which the rows under a table or partition id belong. `None`: they are not captured.
+    pub(crate) fn target(&mut self, id: i64) -> Option<&RowTarget> {
+        self.tables.target(id)
+    }
+
+    /// All ids under which the selected tables had rows so far, sorted.
+    pub(crate) fn selected_ids(&self) -> Vec<i64> {
+        self.tables.selected_ids()
+    }
+
+    /// Applies what a transaction has written.
+    pub(crate) fn apply(
+        &mut self,
+        writes: SchemaWrites,
+        commit_ts: CommitTs,
+    ) -> Result<SchemaUpdate, CatalogError> {
+        let SchemaWrites { version, written, removed, ended_jobs } = writes;
+        self.version = self.version.max(version);
+        let mut update = SchemaUpdate::default();
+        let lost_unique_index = self.tables.replace(&removed, &written, !ended_jobs.is_empty())?;
+        let stamped = |object: &SchemaObject, version: i64| SchemaObject {
+            schema_version: version,
+            finished_ts: commit_ts.raw(),
+            ..object.clone()
+        };
+        for table in lost_unique_index.into_iter().filter(|_| ended_jobs.is_empty()) {
+            update.objects.push(meta::enforced_indexes_object(&stamped(table, self.version.0))?);
+        }
+        for job in ended_jobs {
+            self.tables.end_ddl(job.table_id);
+            if !job.is_done() {
+                continue;
+            }
+            let json = meta::with_finished_ts(&job.json, commit_ts)?;
+            // An unreadable job must not stop the capture. A reader that reaches it reports the error.
+            let mut objects =
+                meta::objects_of_job(&json).unwrap_or_else(|_| vec![meta::unreadable_job(job.id, &json)]);
+            let job_version = objects.last().map_or(0, |job| job.schema_version);
+            // Some jobs omit a changed table, or the database to which a table has moved.
+            for table in written.iter().filter(|object| object.kind() == ObjectKind::Table && job_version > 0)
+            {
+                match objects.iter_mut().find(|object| (object.kind, object.id) == (table.kind, table.id)) {
+                    Some(described) if described.parent_id == 0 => described.parent_id = table.parent_id,
+                    Some(_) => {}
+                    None => objects.push(stamped(table, job_version)),
+                }
+            }
+            self.version = self.version.max(SchemaVersion(job_version));
+            update.objects.extend(objects);
+            update.done_jobs.push(job);
+        }
+        Ok(update)
+    }
+}

@@ -1,0 +1,158 @@
+//! The tables as TiKV has them at the position of the capture, also in the middle of a DDL.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+
+use binlog_catalog::meta::{self, MetaKey};
+use binlog_catalog::{Error, RowConverter, Table, TableFilter};
+use binlog_proto::store::{ObjectKind, SchemaObject};
+use binlog_types::{SchemaVersion, TableId};
+
+/// TiDB writes to this database all the time, for example statistics. Its binlogs never had these rows.
+const SYSTEM_DATABASE: &str = "mysql";
+
+#[derive(Debug, Default)]
+pub(super) struct Tables {
+    database_names: HashMap<i64, String>,
+    tables: HashMap<TableId, Entry>,
+    /// The table of each id that occurs in the keys of rows.
+    ///
+    /// A partition counts only while it is one of the table's definitions. Before and after that, its rows are copies
+    /// that a DDL makes.
+    by_key_id: HashMap<i64, TableId>,
+    selection: Option<Selection>,
+}
+
+#[derive(Debug)]
+struct Entry {
+    database: i64,
+    table: Table,
+    /// While a DDL changes the table: the table as readers still know it.
+    before_ddl: Option<Table>,
+    /// The table's id, and those of its partitions.
+    key_ids: Vec<i64>,
+    /// Created for the first row.
+    target: Option<RowTarget>,
+}
+
+/// Says how to write the rows of a table into a record.
+#[derive(Debug)]
+pub(crate) struct RowTarget {
+    /// The id by which readers know the table.
+    pub(crate) id: TableId,
+    /// `DATABASE.TABLE`, for errors.
+    pub(crate) name: String,
+    pub(crate) converter: RowConverter,
+}
+
+/// Collects the tables that had a selected name at any time.
+#[derive(Debug)]
+struct Selection {
+    filter: TableFilter,
+    tables: HashSet<TableId>,
+    key_ids: BTreeSet<i64>,
+}
+
+impl Tables {
+    pub(super) fn new(selection: Option<TableFilter>) -> Self {
+        let selection =
+            selection.map(|filter| Selection { filter, tables: HashSet::new(), key_ids: BTreeSet::new() });
+        Tables { selection, ..Tables::default() }
+    }
+
+    pub(super) fn selected_ids(&self) -> Vec<i64> {
+        self.selection.iter().flat_map(|selection| &selection.key_ids).copied().collect()
+    }
+
+    pub(super) fn target(&mut self, key_id: i64) -> Option<&RowTarget> {
+        let Entry { database, table, before_ddl, target, .. } =
+            self.tables.get_mut(self.by_key_id.get(&key_id)?)?;
+        if target.is_none() {
+            let database = self.database_names.get(database).filter(|name| *name != SYSTEM_DATABASE)?;
+            *target = Some(RowTarget {
+                id: before_ddl.as_ref().unwrap_or(table).id,
+                name: format!("{database}.{}", table.name),
+                converter: RowConverter::new(table, before_ddl.as_ref()),
+            });
+        }
+        target.as_ref()
+    }
+
+    /// Applies one step of a DDL. Returns the written tables that have lost a unique index.
+    pub(super) fn replace<'a>(
+        &mut self,
+        removed: &[MetaKey],
+        written: &'a [SchemaObject],
+        is_last_step: bool,
+    ) -> Result<Vec<&'a SchemaObject>, Error> {
+        // Remove all old entries first, because an id can move from one table to another.
+        let mut previous: Vec<Entry> = Vec::new();
+        for key in removed {
+            match key {
+                MetaKey::Database(id) => _ = self.database_names.remove(id),
+                MetaKey::Table { id, .. } => previous.extend(self.remove(*id)),
+                MetaKey::Diff(_) | MetaKey::FinishedJob(_) => {}
+            }
+        }
+        for object in written {
+            if object.kind() == ObjectKind::Database {
+                self.database_names
+                    .insert(object.id, meta::parse_database(&object.json, SchemaVersion(0))?.name);
+            } else {
+                previous.extend(self.remove(TableId(object.id)));
+            }
+        }
+        let mut lost_unique_index = Vec::new();
+        for object in written.iter().filter(|object| object.kind() == ObjectKind::Table) {
+            let (database, table) = (object.parent_id, meta::parse_table(&object.json, SchemaVersion(0))?);
+            // PARTITION BY gives the table a new id, possibly some steps before its job is done.
+            let by_name =
+                || previous.iter().find(|old| old.database == database && old.table.name == table.name);
+            let old = previous.iter().find(|old| old.table.id == table.id).or_else(by_name);
+            if old.is_some_and(|old| !unique_indexes(&old.table).is_subset(&unique_indexes(&table))) {
+                lost_unique_index.push(object);
+            }
+            let before_ddl = old
+                .filter(|_| !is_last_step)
+                .map(|old| old.before_ddl.as_ref().unwrap_or(&old.table).clone());
+            let mut key_ids = if table.partitioned { meta::partition_ids(&object.json) } else { Vec::new() };
+            key_ids.push(object.id);
+            self.insert(Entry { database, table, before_ddl, key_ids, target: None });
+        }
+        Ok(lost_unique_index)
+    }
+
+    /// Notes that the job on this table has ended. From now on, readers know the table as it is.
+    pub(super) fn end_ddl(&mut self, table_id: i64) {
+        let had_the_id =
+            |entry: &&mut Entry| entry.before_ddl.as_ref().is_some_and(|before| before.id.0 == table_id);
+        for entry in self.tables.values_mut().filter(had_the_id) {
+            (entry.before_ddl, entry.target) = (None, None);
+        }
+    }
+
+    fn insert(&mut self, entry: Entry) {
+        let id = entry.table.id;
+        if let Some(Selection { filter, tables, key_ids }) = &mut self.selection {
+            let database = self.database_names.get(&entry.database).map_or("", String::as_str);
+            if tables.contains(&id) || filter.allows(database, &entry.table.name) {
+                tables.insert(id);
+                key_ids.extend(&entry.key_ids);
+            }
+        }
+        self.by_key_id.extend(entry.key_ids.iter().map(|key_id| (*key_id, id)));
+        self.tables.insert(id, entry);
+    }
+
+    fn remove(&mut self, id: TableId) -> Option<Entry> {
+        let entry = self.tables.remove(&id)?;
+        for key_id in &entry.key_ids {
+            self.by_key_id.remove(key_id);
+        }
+        Some(entry)
+    }
+}
+
+/// The ids of the unique indexes that TiDB enforces for sure.
+fn unique_indexes(table: &Table) -> BTreeSet<i64> {
+    table.indexes.iter().filter(|index| index.unique && index.public).map(|index| index.id).collect()
+}

@@ -1,0 +1,61 @@
+//! Collects what one transaction has written to TiDB's schema and to its table of DDL jobs.
+
+use binlog_catalog::Error;
+use binlog_catalog::meta::{self, JobStep, MetaKey};
+use binlog_proto::store::SchemaObject;
+use binlog_types::SchemaVersion;
+
+use crate::change::Images;
+
+/// Empty for most transactions.
+#[derive(Debug, Default)]
+pub(crate) struct SchemaWrites {
+    /// The version that the transaction makes visible. 0: none.
+    pub(super) version: SchemaVersion,
+    /// New and changed databases and tables.
+    pub(super) written: Vec<SchemaObject>,
+    /// Deleted databases and tables. A table that moves to another database is also in `written`.
+    pub(super) removed: Vec<MetaKey>,
+    /// The jobs that end with this transaction.
+    pub(super) ended_jobs: Vec<JobStep>,
+}
+
+impl SchemaWrites {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.version.0 == 0
+            && self.written.is_empty()
+            && self.removed.is_empty()
+            && self.ended_jobs.is_empty()
+    }
+
+    /// Adds the change of a key that does not belong to a row.
+    pub(crate) fn add_key(&mut self, key: &[u8], value: Option<Box<[u8]>>) -> Result<(), Error> {
+        let Some(meta_key) = MetaKey::parse(key) else { return Ok(()) };
+        match (meta_key, value) {
+            (MetaKey::Database(_) | MetaKey::Table { .. }, None) => self.removed.push(meta_key),
+            (MetaKey::Database(_), Some(json)) => {
+                self.written.push(meta::database_object(&json, SchemaVersion(0))?)
+            }
+            (MetaKey::Table { database, .. }, Some(json)) => {
+                self.written.extend(meta::table_object(key, database, &json, SchemaVersion(0))?);
+            }
+            (MetaKey::Diff(version), Some(_)) => self.version = self.version.max(version),
+            (MetaKey::FinishedJob(_), Some(json)) => {
+                self.ended_jobs.extend(Some(JobStep::parse(json.into())?).filter(|job| job.local_mode));
+            }
+            (MetaKey::Diff(_) | MetaKey::FinishedJob(_), None) => {}
+        }
+        Ok(())
+    }
+
+    /// Adds the change of a row of the job table.
+    pub(crate) fn add_job_row(&mut self, images: Images) -> Result<(), Error> {
+        let parse = |row: Option<Box<[u8]>>| row.map(|row| JobStep::of_row(&row.into())).transpose();
+        let Some(job) = parse(images.new)?.filter(JobStep::has_ended) else { return Ok(()) };
+        // TiDB may write the row again after the job has ended.
+        if parse(images.old)?.is_none_or(|before| !before.has_ended()) {
+            self.ended_jobs.push(job);
+        }
+        Ok(())
+    }
+}

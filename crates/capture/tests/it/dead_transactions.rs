@@ -1,0 +1,70 @@
+//! Resolves the locks that dead TiDB servers have left in a TiKV with several regions.
+
+use binlog_capture::{KeyRange, resolve_locks};
+use binlog_cluster::{PdClient, TikvClient};
+use binlog_proto::kvrpcpb::{LockInfo, Op};
+use binlog_testkit::{FakeCluster, Outcome};
+use binlog_types::{CommitTs, StartTs, TlsConfig, Ts};
+
+const SHORT: u64 = 3_000;
+const LONG: u64 = 3_600_000;
+
+fn lock(key: &'static str, primary: &'static str, start_ts: Ts, ttl: u64) -> LockInfo {
+    LockInfo {
+        key: key.into(),
+        primary_lock: primary.into(),
+        lock_version: start_ts.raw(),
+        lock_ttl: ttl,
+        ..LockInfo::default()
+    }
+}
+
+#[tokio::test]
+async fn expired_transactions_get_their_true_outcome_and_live_ones_stay() {
+    let cluster = FakeCluster::without_etcd().unwrap();
+    cluster.cut_regions(&[b"tb", b"tc"]);
+    let pd = PdClient::connect(&[cluster.url()], &TlsConfig::default()).await.unwrap();
+    let ts = |number| Ts::compose(cluster.now().physical() / 1000 * 1000 - 60_000, number);
+    let [committed, expired, complete, incomplete, alive, pessimistic, commit_ts] =
+        [1, 2, 3, 4, 5, 6, 50].map(ts);
+    let set = |primary: &'static str, start_ts: Ts, outcome| {
+        cluster.set_txn(primary, StartTs::new(start_ts.raw()), outcome)
+    };
+
+    set("x1", committed, Outcome::Committed(CommitTs::from(commit_ts)));
+    cluster.add_prewrite_lock(lock("ta1", "x1", committed, SHORT));
+    set("x2", expired, Outcome::Locked { ttl_ms: SHORT });
+    cluster.add_prewrite_lock(lock("ta2", "x2", expired, SHORT));
+    // An async commit has committed if all its keys have a lock, at the highest of their timestamps.
+    let async_lock = |key, primary, start_ts, min_commit_ts: u64, secondaries: &[&'static str]| LockInfo {
+        use_async_commit: true,
+        min_commit_ts: commit_ts.raw() + min_commit_ts,
+        secondaries: secondaries.iter().map(|key| (*key).into()).collect(),
+        ..lock(key, primary, start_ts, SHORT)
+    };
+    set("ta3", complete, Outcome::Locked { ttl_ms: SHORT });
+    cluster.add_prewrite_lock(async_lock("ta3", "ta3", complete, 1, &["tb3", "z3"]));
+    cluster.add_prewrite_lock(async_lock("tb3", "ta3", complete, 2, &[]));
+    cluster.add_prewrite_lock(async_lock("z3", "ta3", complete, 7, &[]));
+    set("tb4", incomplete, Outcome::Locked { ttl_ms: SHORT });
+    cluster.add_prewrite_lock(async_lock("tb4", "tb4", incomplete, 1, &["never written"]));
+    cluster.add_prewrite_lock(LockInfo {
+        lock_type: Op::PessimisticLock as i32,
+        ..lock("tb6", "x6", pessimistic, SHORT)
+    });
+    // The lock in the range has expired, but TiDB renews only the primary one.
+    set("x5", alive, Outcome::Locked { ttl_ms: LONG });
+    cluster.add_prewrite_lock(lock("tc5", "x5", alive, SHORT));
+    // The first key of this transaction has its lock, its primary key not yet.
+    cluster.add_prewrite_lock(lock("tc7", "x7", ts(7), LONG));
+    // After the primary lock is gone, TiKV reports the outcome.
+    let (tikv, range) = (TikvClient::new(pd.clone()), |start, end| KeyRange::between(start, end));
+    assert!(!resolve_locks(&pd, &tikv, &range(b"t", b"tb"), Ts::MAX).await.unwrap());
+    set("ta3", complete, Outcome::Committed(CommitTs::new(commit_ts.raw() + 7)));
+    assert!(resolve_locks(&pd, &tikv, &range(b"t", b"u"), Ts::MAX).await.unwrap());
+
+    let at = commit_ts.raw();
+    let expected = [("ta1", at), ("ta2", 0), ("ta3", at + 7), ("tb3", at + 7), ("tb4", 0)];
+    assert_eq!(cluster.resolved_locks(), expected.map(|(key, commit_ts)| (key.into(), commit_ts)).into());
+    assert_eq!(cluster.txn(b"x7", StartTs::new(ts(7).raw())), None);
+}
