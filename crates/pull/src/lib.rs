@@ -6,8 +6,8 @@
 //! pump C ── task ──► inbox ─┘                                  ▲ SchemaFetcher
 //! ```
 //!
-//! The stream returns records only up to the position that every pump has reached. Each pump has a part of the memory budget, which its
-//! records use until their batch is dropped.
+//! The stream returns records only up to the position that every pump has reached. If the pumps capture from TiKV, one of
+//! them is enough. Each pump has a part of the memory budget, which its records use until their batch is dropped.
 //!
 //! The stream itself retries errors that may pass, such as a lost connection. An error from `next()` is final.
 
@@ -30,7 +30,7 @@ pub use decode::skipped_commits::SkippedCommits;
 pub use error::Error;
 pub use pump::client::{PumpClient, ScanStream};
 pub use pump::connect::ConnectOptions;
-pub use pump::feed::Feed;
+pub use pump::feed::{Feed, FeedMember};
 pub use pump::member::{Member, MemberStatus};
 pub use reader_state::{KnownGaps, LastSeenStore, ReaderState};
 pub use receive_observer::ReceiveObserver;

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use binlog_types::{CommitTs, Gap, NodeId, StoreUuid};
+use binlog_types::{CommitTs, Gap, GapReason, NodeId, StoreUuid};
+
+use crate::Error;
 
 /// The store of a pump, as a client last saw it. If the pump later has another store, the client returns an error, because binlogs may be
 /// missing.
@@ -36,6 +38,22 @@ pub trait ReaderState: fmt::Debug + Send + Sync {
     /// # Errors
     /// A text that says why the decision cannot be saved.
     fn accept_gap(&self, pump: &NodeId, gap: &Gap) -> Result<bool, String>;
+}
+
+/// Checks that the operator accepts a gap. Otherwise returns the error that tells how to accept it.
+pub(crate) fn check_accepted(state: &dyn ReaderState, pump: &NodeId, gap: &Gap) -> Result<(), Error> {
+    let pump = pump.clone();
+    match state.accept_gap(&pump, gap) {
+        Ok(true) => {
+            tracing::warn!(%gap, "continuing without missing binlogs, because this gap was accepted: the destination may lack their changes");
+            Ok(())
+        }
+        Ok(false) if gap.reason == GapReason::Purged => {
+            Err(Error::Purged { pump, after: gap.range.after, safe_point: gap.range.through })
+        }
+        Ok(false) => Err(Error::Gap { pump, gap: gap.clone() }),
+        Err(why) => Err(Error::StateNotSaved { pump, why }),
+    }
 }
 
 /// For programs that read a range once: accepts the gaps that the program knows beforehand, and no others. Remembers nothing.

@@ -28,11 +28,17 @@ impl StreamStatus {
             return other_wait;
         }
         let members = self.members();
+        if !members.is_empty() && members.iter().all(|member| member.is_replica) {
+            return members.iter().map(describe).collect::<Vec<_>>().join("; or ");
+        }
         match members.iter().min_by_key(|m| (m.complete_through, m.is_connected)) {
             None => "no pump is registered".to_owned(),
-            Some(m) => {
-                format!("pump {} at {} (received up to {}): {}", m.id, m.host, m.complete_through, m.activity)
-            }
+            Some(member) => describe(member),
         }
     }
+}
+
+fn describe(member: &MemberStatus) -> String {
+    let MemberStatus { id, host, complete_through, activity, .. } = member;
+    format!("pump {id} at {host} (received up to {complete_through}): {activity}")
 }

@@ -6,18 +6,18 @@ use std::sync::Arc;
 
 use binlog_catalog::UnknownDdlPolicy;
 use binlog_proto::store::Selection;
-use binlog_types::{ClusterId, CommitTs, NodeId, RecordId};
+use binlog_types::{ClusterId, CommitTs, GapReason, NodeId, RecordId};
 use tokio::sync::{Notify, Semaphore};
 
 use crate::merge::Merge;
 use crate::pump::budget::ByteBudget;
-use crate::pump::feed::Feed;
+use crate::pump::feed::FeedMember;
 use crate::pump::inbox::Inbox;
 use crate::pump::original_pump::PumpOptions;
 use crate::pump::pull_task::PullTaskHandle;
 use crate::pump::receiver::Receiver;
 use crate::pump::spool::{MAX_SPOOLED_BYTES, SpoolDir};
-use crate::reader_state::{KnownGaps, ReaderState};
+use crate::reader_state::{KnownGaps, ReaderState, check_accepted};
 use crate::{
     ConnectOptions, Error, LastSeenStore, Member, ReceiveObserver, RecordBatch, SchemaSource, SkippedCommits,
     StreamStatus,
@@ -132,7 +132,7 @@ impl MergedStream {
         for member in members {
             let previous = self.pull_tasks.get(&member.id);
             if let Some(task) = previous
-                && task.inbox.member.host == member.host
+                && task.inbox.member == member
             {
                 task.memory_budget.set_limit(pump_budget);
                 continue;
@@ -141,7 +141,8 @@ impl MergedStream {
             self.move_records_to_merge(&member.id);
             self.pull_tasks.remove(&member.id);
             let id = member.id.clone();
-            let after = self.merge.add_member(&id);
+            let after =
+                if member.is_replica { self.merge.add_replica(&id) } else { self.merge.add_member(&id) };
             tracing::info!(pump = %id, host = member.host, after = %after.complete_through(), "reading from the pump");
             let receiver = self.new_receiver(member, after, last_seen_store, pump_budget);
             let options = PumpOptions {
@@ -163,15 +164,16 @@ impl MergedStream {
 
     /// Adds members that are not running pumps, such as store directories. Call this before reading from the stream.
     /// [`MergedStream::set_members`] removes them.
-    pub fn add_feeds(&mut self, feeds: Vec<(NodeId, Feed)>) {
+    pub fn add_feeds(&mut self, feeds: Vec<FeedMember>) {
         let members = self.pull_tasks.len() + feeds.len();
         let pump_budget = (self.options.memory_budget / members.max(1)).max(MIN_PUMP_BUDGET);
         self.pull_tasks.values().for_each(|task| task.memory_budget.set_limit(pump_budget));
-        for (id, feed) in feeds {
-            let id = self.unused_id(&id);
-            let after = self.merge.add_member(&id);
-            let member = Member { id: id.clone(), host: "its directory".to_owned() };
+        for FeedMember { id, feed, replica_gaps } in feeds {
+            let (id, is_replica) = (self.unused_id(&id), replica_gaps.is_some());
+            let after = if is_replica { self.merge.add_replica(&id) } else { self.merge.add_member(&id) };
+            let member = Member { id: id.clone(), host: "its directory".to_owned(), is_replica };
             let receiver = self.new_receiver(member, after, None, pump_budget);
+            replica_gaps.into_iter().flatten().for_each(|gap| receiver.inbox.add_gap(gap));
             self.pull_tasks.insert(id, PullTaskHandle::spawn_feed(receiver, feed));
         }
         self.update_status();
@@ -209,9 +211,10 @@ impl MergedStream {
     /// Moves the records that a member has received into the merge, before the member is removed or replaced.
     fn move_records_to_merge(&mut self, id: &NodeId) {
         let Some(task) = self.pull_tasks.get(id) else { return };
-        if let Ok((records, received_through)) = task.inbox.take_records() {
+        if let Ok(received) = task.inbox.take_records(self.merge.position()) {
+            self.merge.add_gaps(id, received.gaps);
             // Logging is enough: the next reader from this position gets the same error.
-            if let Err(error) = self.merge.add_records(id, records, received_through) {
+            if let Err(error) = self.merge.add_records(id, received.records, received.through) {
                 tracing::warn!(pump = %id, %error, "ignoring the last binlogs that the pump sent, because they are invalid");
             }
         }
@@ -234,8 +237,24 @@ impl MergedStream {
     /// in between, records would be lost.
     fn take_batch(&mut self) -> Result<Option<RecordBatch>, Error> {
         for (id, task) in &self.pull_tasks {
-            let (records, received_through) = task.inbox.take_records()?;
-            self.merge.add_records(id, records, received_through)?;
+            match task.inbox.take_records(self.merge.position()) {
+                Ok(received) => {
+                    self.merge.add_gaps(id, received.gaps);
+                    self.merge.add_records(id, received.records, received.through)?;
+                }
+                Err(error) if task.inbox.member.is_replica && self.merge.live_replicas() > 1 => {
+                    tracing::error!(pump = %id, %error, "a pump that captures has failed; continuing with the others. It is read again after a restart");
+                    self.merge.remove_member(id);
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        while let Some((pump, gap)) = self.merge.gap_of_all_replicas() {
+            // A stream without a start begins where the first capture began.
+            if gap.range.after > CommitTs::ZERO || gap.reason != GapReason::NotCaptured {
+                check_accepted(&*self.options.reader_state, &pump, &gap)?;
+            }
+            self.merge.accept_gap(&pump, gap.range.through);
         }
         let max_batch_bytes = (self.options.memory_budget / 8).clamp(64 << 10, MAX_BATCH_BYTES);
         let batch = self.merge.next_batch(max_batch_bytes)?;

@@ -7,7 +7,7 @@ use binlog_catalog::{
     Ddl, Event, Interpreted, InterpretedLarge, Interpreter, PayloadReader as _, SkipReason, Start,
     TableFilter, Transaction,
 };
-use binlog_types::{CommitTs, NodeId, SchemaVersion, Ts};
+use binlog_types::{CommitTs, SchemaVersion, Ts};
 use tokio::time::Instant;
 
 use crate::decode::batch_in_progress::{
@@ -18,7 +18,7 @@ use crate::pump::budget::ByteBudget;
 use crate::pump::spool::SpoolFile;
 use crate::schema_history::fetcher::pause_before_retry;
 use crate::{
-    Error, EventBatch, EventFilter, Feed, Member, MergedStream, Record, SchemaFetcher, SchemaStart,
+    Error, EventBatch, EventFilter, FeedMember, Member, MergedStream, Record, SchemaFetcher, SchemaStart,
     SkippedCommits, StreamOptions, StreamStatus,
 };
 
@@ -115,7 +115,7 @@ impl EventStream {
     }
 
     /// Adds sources that are not running pumps, like [`MergedStream::add_feeds`].
-    pub fn add_feeds(&mut self, feeds: Vec<(NodeId, Feed)>) {
+    pub fn add_feeds(&mut self, feeds: Vec<FeedMember>) {
         self.stream.add_feeds(feeds);
     }
 

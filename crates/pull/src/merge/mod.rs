@@ -3,13 +3,21 @@
 //! Each member, a pump, reports the position up to which it has sent all its records. The merge returns records up to the lowest of these
 //! positions.
 //!
+//! Pumps that capture from TiKV are replicas. Each has all transactions, except in its gaps. So the stream goes as far
+//! as the furthest one, and each fills the gaps of the others. A record comes from the replica that sends it first.
+//!
 //! **Invariant:** each record has a higher id than the one returned before it. The merge drops a record only if another pump sent the same
 //! transaction.
 
-use std::collections::{BTreeMap, VecDeque};
+mod fingerprints;
+mod member_queue;
 
-use binlog_types::{CommitTs, NodeId, RecordId};
+use std::collections::BTreeMap;
 
+use binlog_types::{CommitTs, Gap, NodeId, Range, RecordId};
+
+use self::fingerprints::Fingerprints;
+use self::member_queue::MemberQueue;
 use crate::pump::spool::same_payload;
 use crate::record::BudgetedRecord;
 use crate::{Error, RecordBatch};
@@ -22,16 +30,7 @@ pub(crate) struct Merge {
     /// The end of the range, inclusive. None: the stream has no end.
     through: Option<CommitTs>,
     has_ended: bool,
-}
-
-/// The records of one member that are not returned yet.
-#[derive(Debug)]
-struct MemberQueue {
-    records: VecDeque<BudgetedRecord>,
-    /// Every record of the member up to this id was received.
-    received_through: RecordId,
-    /// False once the member has left. Then the merge no longer waits for it, but still returns the records that it has sent.
-    is_live: bool,
+    fingerprints: Fingerprints,
 }
 
 impl Merge {
@@ -41,6 +40,7 @@ impl Merge {
             returned_through: RecordId::last_at(after),
             through,
             has_ended: false,
+            fingerprints: Fingerprints::default(),
         }
     }
 
@@ -48,12 +48,8 @@ impl Merge {
     /// left and joins again continues where it stopped.
     pub(crate) fn add_member(&mut self, id: &NodeId) -> RecordId {
         let returned_through = self.returned_through;
-        let member = self.members.entry(id.clone()).or_insert_with(|| MemberQueue {
-            records: VecDeque::new(),
-            received_through: returned_through,
-            is_live: true,
-        });
-        member.is_live = true;
+        let member = self.members.entry(id.clone()).or_insert_with(|| MemberQueue::new(returned_through));
+        (member.is_live, member.is_replica) = (true, false);
         member.received_through
     }
 
@@ -78,6 +74,10 @@ impl Merge {
         let Some(member) = self.members.get_mut(id) else { return Ok(()) };
         for budgeted in records {
             let record_id = budgeted.record.id();
+            if record_id <= self.returned_through && member.is_replica {
+                self.fingerprints.compare(id, &budgeted);
+                continue;
+            }
             if record_id <= self.returned_through {
                 let (commit_ts, returned_through) = (record_id.commit_ts, self.returned_through.commit_ts);
                 return Err(Error::LateRecord { pump: id.clone(), commit_ts, returned_through });
@@ -137,10 +137,15 @@ impl Merge {
         self.returned_through
     }
 
-    /// The position up to which all live members have sent everything. None: there are no members.
+    /// The commit_ts up to which all records were returned.
+    pub(crate) fn position(&self) -> CommitTs {
+        self.returned_through.complete_through()
+    }
+
+    /// The position up to which the members have sent everything. None: there are no members.
     fn returnable_through(&self) -> Option<RecordId> {
-        let live_members = self.members.values().filter(|member| member.is_live);
-        let lowest = live_members.map(|member| member.received_through).min()?;
+        let sharing = self.members.values().filter(|member| member.is_live && !member.is_replica);
+        let lowest = sharing.map(|member| member.received_through).chain(self.replicas_through()).min()?;
         Some(self.through.map_or(lowest, |through| lowest.min(RecordId::last_at(through))))
     }
 
@@ -156,12 +161,17 @@ impl Merge {
         let first = self.members.get_mut(owner).and_then(|member| member.records.pop_front());
         let budgeted = first.expect("`next_record` names a member with a record");
         let record = &budgeted.record;
+        if self.members.values().filter(|member| member.is_replica).count() > 1 {
+            self.fingerprints.remember(&budgeted);
+        }
         for (other_pump, member) in &mut self.members {
             let duplicate = member.records.front().filter(|other| other.record.id() == record.id());
             let Some(duplicate) = duplicate else { continue };
             let payload = (&record.payload, budgeted.spool_file.as_ref());
             let other_payload = (&duplicate.record.payload, duplicate.spool_file.as_ref());
-            if !same_payload(payload, other_payload).map_err(Error::spool_failed)? {
+            if member.is_replica {
+                self.fingerprints.compare(other_pump, duplicate);
+            } else if !same_payload(payload, other_payload).map_err(Error::spool_failed)? {
                 return Err(Error::PayloadConflict {
                     first_pump: owner.clone(),
                     second_pump: other_pump.clone(),
@@ -172,6 +182,68 @@ impl Merge {
             member.records.pop_front();
         }
         Ok(budgeted)
+    }
+}
+
+/// The methods for replicas.
+impl Merge {
+    /// Like [`Merge::add_member`], for a replica.
+    pub(crate) fn add_replica(&mut self, id: &NodeId) -> RecordId {
+        let after = self.add_member(id);
+        if let Some(member) = self.members.get_mut(id) {
+            member.is_replica = true;
+        }
+        after
+    }
+
+    /// Notes where a replica lacks records. Call this before its position passes them.
+    pub(crate) fn add_gaps(&mut self, id: &NodeId, gaps: Vec<Gap>) {
+        let position = self.position();
+        if let Some(member) = self.members.get_mut(id) {
+            member.add_gaps(gaps, position);
+        }
+    }
+
+    pub(crate) fn live_replicas(&self) -> usize {
+        self.members.values().filter(|member| member.is_live && member.is_replica).count()
+    }
+
+    /// The position up to which the replicas together have sent everything. None: there is no live replica.
+    fn replicas_through(&self) -> Option<RecordId> {
+        if self.live_replicas() == 0 {
+            return None;
+        }
+        let mut position = self.returned_through;
+        loop {
+            let replicas = self.members.values().filter(|member| member.is_replica);
+            match replicas.map(|member| member.complete_after(position)).max() {
+                Some(next) if next > position => position = next,
+                _ => return Some(position),
+            }
+        }
+    }
+
+    /// Returns the gap that stops the stream, because every live replica has it. Names the replica whose gap ends first.
+    ///
+    /// A replica that is down may still have the records. So the stream waits for it.
+    pub(crate) fn gap_of_all_replicas(&self) -> Option<(NodeId, Gap)> {
+        let position = self.returned_through;
+        let after = position.complete_through();
+        if self.through.is_some_and(|through| after >= through) || self.replicas_through()? > position {
+            return None;
+        }
+        let live = self.members.iter().filter(|(_, member)| member.is_live && member.is_replica);
+        let gaps: Option<Vec<_>> = live.map(|(id, member)| Some((id, member.gap_at(after)?))).collect();
+        let (id, gap) = gaps?.into_iter().min_by_key(|(_, gap)| gap.range.through)?;
+        let through = gap.range.through.min(self.through.unwrap_or(CommitTs::MAX));
+        Some((id.clone(), Gap { range: Range { after, through }, reason: gap.reason.clone() }))
+    }
+
+    /// Lets the stream pass the gaps of a replica up to `through`.
+    pub(crate) fn accept_gap(&mut self, id: &NodeId, through: CommitTs) {
+        if let Some(member) = self.members.get_mut(id) {
+            member.accept_gaps(through);
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! Compares the merge with a simple model: sort everything that was sent, and drop repetitions.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 use binlog_types::{SchemaVersion, StartTs};
 use bytes::Bytes;
@@ -271,5 +271,53 @@ proptest! {
         }
         while step(Act::Pop { bytes: 500 }, &mut senders, &mut got, &mut merge)? {}
         prop_assert_eq!(got.len(), sent.len());
+    }
+}
+
+#[test]
+fn replicas_that_differ_are_counted_and_stop_nobody() {
+    let mut merge = Merge::new(ts(5), None);
+    merge.add_replica(&node(1));
+    merge.add_replica(&node(2));
+    merge.add_records(&node(1), [record(10), record(20), record(30)], last_at(30)).unwrap();
+    merge.add_records(&node(2), [record_with_payload(9, 10, b"other")], last_at(10)).unwrap();
+    assert_eq!(commits(&merge.next_batch(1000).unwrap().unwrap()), [10, 20, 30]);
+    let late = [record(20), record_with_payload(29, 30, b"other"), record(40)];
+    merge.add_records(&node(2), late, last_at(40)).unwrap();
+    assert_eq!(commits(&merge.next_batch(1000).unwrap().unwrap()), [40]);
+    assert_eq!(merge.fingerprints.differences, 2);
+}
+
+proptest! {
+    /// Each replica has a record at every commit_ts up to 40, except in its gaps.
+    #[test]
+    fn replicas_fill_each_others_gaps(
+        gaps in prop::collection::vec(prop::collection::vec((1u64..40, 1u64..15), 0..3), 1..4),
+        turns in prop::collection::vec(0usize..3, 0..150),
+    ) {
+        let lacks = |replica: usize, at: u64| gaps[replica].iter().any(|(after, len)| *after < at && at <= after + len);
+        let mut merge = Merge::new(ts(1), Some(ts(40)));
+        let mut positions: Vec<u64> = (0..gaps.len()).map(|n| merge.add_replica(&node(n)).commit_ts.raw()).collect();
+        let (mut returned, mut reported) = (Vec::new(), Vec::new());
+        for replica in turns.into_iter().chain(0..120).map(|turn| turn % gaps.len()) {
+            let at = positions[replica] + 1;
+            let begun = gaps[replica].iter().filter(|(after, _)| after + 1 == at);
+            let begun = begun.map(|(after, len)| Gap::new(Range { after: ts(*after), through: ts(after + len) }, "test"));
+            merge.add_gaps(&node(replica), begun.collect());
+            merge.add_records(&node(replica), (!lacks(replica, at)).then(|| record(at)), last_at(at)).unwrap();
+            positions[replica] = at;
+            loop {
+                if let Some((pump, gap)) = merge.gap_of_all_replicas() {
+                    reported.extend(gap.range.after.raw() + 1..=gap.range.through.raw());
+                    merge.accept_gap(&pump, gap.range.through);
+                } else if let Some(batch) = merge.next_batch(300).unwrap() {
+                    returned.extend(commits(&batch));
+                } else {
+                    break;
+                }
+            }
+        }
+        let (missing, present): (Vec<u64>, Vec<u64>) = (2..=40).partition(|at| (0..gaps.len()).all(|n| lacks(n, *at)));
+        prop_assert_eq!((returned, reported), (present, missing));
     }
 }

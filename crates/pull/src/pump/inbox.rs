@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use binlog_types::{CommitTs, RecordId};
+use binlog_types::{CommitTs, Gap, RecordId};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -20,9 +20,22 @@ pub(crate) struct Inbox {
     stream_wakeup: Arc<Notify>,
 }
 
+/// What a member has sent since the stream last looked.
+#[derive(Debug)]
+pub(crate) struct Received {
+    pub(crate) records: Vec<BudgetedRecord>,
+    /// New gaps of a replica.
+    pub(crate) gaps: Vec<Gap>,
+    /// Every record up to this id was received, except in gaps.
+    pub(crate) through: RecordId,
+}
+
 #[derive(Debug)]
 struct State {
     records: Vec<BudgetedRecord>,
+    gaps: Vec<Gap>,
+    /// The stream has returned all records up to here. A replica that connects need not send them.
+    stream_position: CommitTs,
     /// Every record up to this id was received.
     received_through: RecordId,
     store: Option<LastSeenStore>,
@@ -43,6 +56,8 @@ impl Inbox {
         let activity = "connecting".to_owned();
         let state = State {
             records: Vec::new(),
+            gaps: Vec::new(),
+            stream_position: CommitTs::ZERO,
             received_through: after,
             store,
             error: None,
@@ -53,20 +68,35 @@ impl Inbox {
         Inbox { member, state: Mutex::new(state), stream_wakeup }
     }
 
-    /// Returns the records received since the last call, and the position up to which every record was
-    /// received.
+    /// Returns what was received since the last call, and notes how far the stream is.
     ///
     /// # Errors
     /// The error that ended the receiving task.
-    pub(crate) fn take_records(&self) -> Result<(Vec<BudgetedRecord>, RecordId), Error> {
+    pub(crate) fn take_records(&self, stream_position: CommitTs) -> Result<Received, Error> {
         let mut state = self.state.lock();
+        state.stream_position = stream_position;
         // Return the records that were received before the error first.
         if state.records.is_empty()
             && let Some(error) = state.error.take()
         {
             return Err(error);
         }
-        Ok((std::mem::take(&mut state.records), state.received_through))
+        let (records, gaps) = (std::mem::take(&mut state.records), std::mem::take(&mut state.gaps));
+        Ok(Received { records, gaps, through: state.received_through })
+    }
+
+    /// Notes that a replica lacks records. Call this before its position passes the start of the gap.
+    pub(crate) fn add_gap(&self, mut gap: Gap) {
+        let mut state = self.state.lock();
+        gap.range.after = gap.range.after.max(state.received_through.complete_through());
+        state.gaps.extend(Some(gap).filter(|gap| !gap.range.is_empty()));
+        self.stream_wakeup.notify_one();
+    }
+
+    /// Skips the records that the stream has already got from other replicas.
+    pub(crate) fn skip_to_stream(&self) {
+        let position = self.state.lock().stream_position;
+        self.advance(position);
     }
 
     /// Whether the receiving task has failed, and [`Inbox::take_records`] has not returned the error yet.
@@ -94,6 +124,7 @@ impl Inbox {
         MemberStatus {
             id: self.member.id.clone(),
             host: self.member.host.clone(),
+            is_replica: self.member.is_replica,
             complete_through: state.received_through.complete_through(),
             activity: state.activity.clone(),
             is_connected: state.is_connected,

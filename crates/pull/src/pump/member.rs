@@ -11,6 +11,8 @@ pub struct Member {
     pub id: NodeId,
     /// Its `host:port`.
     pub host: String,
+    /// Whether it captures from TiKV. Such pumps are replicas: each has all transactions. Other pumps share them.
+    pub is_replica: bool,
 }
 
 /// The status of one member of a stream.
@@ -20,6 +22,8 @@ pub struct MemberStatus {
     pub id: NodeId,
     /// Its address.
     pub host: String,
+    /// Whether it captures from TiKV, so that the stream can do without it.
+    pub is_replica: bool,
     /// Everything at or below it was received.
     pub complete_through: CommitTs,
     /// What the receiving task is doing, or its last error.

@@ -14,6 +14,7 @@ use crate::pump::feed::{Feed, RecordFeed};
 use crate::pump::inbox::{Inbox, PanicNotice};
 use crate::pump::original_pump::{self, PumpOptions};
 use crate::pump::receiver::Receiver;
+use crate::reader_state::check_accepted;
 use crate::{Error, PumpClient};
 
 const FIRST_RETRY_PAUSE: Duration = Duration::from_millis(100);
@@ -91,8 +92,9 @@ impl PullTask {
                 pause = FIRST_RETRY_PAUSE;
             }
             let error_text = error.to_string();
-            let is_old = |(text, at): &(String, Instant)| *text != error_text || at.elapsed() >= LOG_INTERVAL;
-            if last_logged.as_ref().is_none_or(is_old) {
+            let should_log =
+                |(text, at): &(String, Instant)| *text != error_text || at.elapsed() >= LOG_INTERVAL;
+            if last_logged.as_ref().is_none_or(should_log) {
                 tracing::warn!(host = self.inbox().member.host, position = %self.inbox().position(), error = error_text, "cannot read from the pump; trying again");
                 last_logged = Some((error_text.clone(), Instant::now()));
             }
@@ -102,7 +104,7 @@ impl PullTask {
         }
     }
 
-    /// Continues after missing binlogs if the operator has accepted the gap. Returns every other error.
+    /// Continues after missing binlogs if the operator has accepted the gap, or if the pump is a replica. Returns every other error.
     fn skip_accepted_gap(&self, error: Error) -> Result<(), Error> {
         let pump_id = self.pump_id();
         let gap = match &error {
@@ -121,18 +123,17 @@ impl PullTask {
             }
             _ => return Err(error),
         };
-        match self.options.reader_state.accept_gap(pump_id, &gap) {
-            Ok(true) => {
-                tracing::warn!(%gap, "continuing without missing binlogs, because this gap was accepted: the destination may lack their changes");
-                match error {
-                    Error::Purged { .. } => self.inbox().advance(gap.range.through),
-                    _ => self.accepted_gaps.lock().push(gap),
-                }
-                Ok(())
-            }
-            Ok(false) => Err(error),
-            Err(why) => Err(Error::StateNotSaved { pump: pump_id.clone(), why }),
+        if self.inbox().member.is_replica {
+            // Another replica may have the records. The merge decides.
+            self.inbox().add_gap(gap.clone());
+        } else {
+            check_accepted(&*self.options.reader_state, pump_id, &gap)?;
         }
+        match error {
+            Error::Purged { .. } => self.inbox().advance(gap.range.through),
+            _ => self.accepted_gaps.lock().push(gap),
+        }
+        Ok(())
     }
 
     fn pump_id(&self) -> &NodeId {
@@ -152,21 +153,36 @@ impl PullTask {
         if let Some(store) = last_seen {
             client.set_last_seen_store(store);
         }
-        match client.hello().await {
-            Ok(_) => {}
+        let is_replica = self.inbox().member.is_replica;
+        let hello = match client.hello().await {
+            Ok(hello) => hello,
             Err(error) if error.is_unimplemented() => {
                 return original_pump::pull(&self.receiver, &self.options).await;
             }
             Err(error @ Error::WrongStore { .. }) => {
                 client.forget_store();
-                client.hello().await?;
-                let store = client.last_seen_store();
-                if !store.is_some_and(|store| reader_state.accepts_store(pump_id, store.uuid)) {
-                    return Err(error);
+                let hello = client.hello().await?;
+                // The new store of a replica says where it begins, so nothing can be missed.
+                if !(is_replica && hello.captured_after.is_some()) {
+                    let store = client.last_seen_store();
+                    if !store.is_some_and(|store| reader_state.accepts_store(pump_id, store.uuid)) {
+                        return Err(error);
+                    }
+                    tracing::warn!(%error, "continuing with another store of this pump, because accept-store names it: binlogs of the earlier store may be missing");
                 }
-                tracing::warn!(%error, "continuing with another store of this pump, because accept-store names it: binlogs of the earlier store may be missing");
+                hello
             }
             Err(error) => return Err(error),
+        };
+        match hello.captured_after.map(CommitTs::new) {
+            Some(through) if is_replica => {
+                self.inbox().skip_to_stream();
+                let range = Range { after: CommitTs::ZERO, through };
+                self.inbox().add_gap(Gap { range, reason: GapReason::NotCaptured });
+            }
+            None if !is_replica => {}
+            // The registry has changed. This task is replaced as soon as the caller has read it again.
+            _ => return Err(Error::ClosedTooEarly { pump: pump_id.clone(), host: host.clone() }),
         }
         let store = client.last_seen_store();
         if let Some(store) = store

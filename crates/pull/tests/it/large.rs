@@ -236,7 +236,7 @@ async fn original(name: &str, records: Vec<(i64, Option<Bytes>)>) -> Member {
         Binlog { tp, start_ts, commit_ts: ts, prewrite_value: value, ..Binlog::default() }
     };
     let host = OriginalPump::new(records.into_iter().map(binlog)).serve().await.unwrap();
-    Member { id: NodeId::new(name).unwrap(), host }
+    Member { id: NodeId::new(name).unwrap(), host, is_replica: false }
 }
 
 #[tokio::test]

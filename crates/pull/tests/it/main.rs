@@ -5,6 +5,7 @@
 mod events;
 mod large;
 mod original;
+mod replicas;
 mod stream;
 mod tikv;
 
@@ -13,5 +14,9 @@ use binlog_testkit::FakePump;
 use binlog_types::NodeId;
 
 fn member(pump: &FakePump) -> Member {
-    Member { id: NodeId::new(pump.name()).unwrap(), host: pump.host() }
+    Member {
+        id: NodeId::new(pump.name()).unwrap(),
+        host: pump.host(),
+        is_replica: pump.state.lock().captured_after.is_some(),
+    }
 }

@@ -24,7 +24,7 @@ fn binlog(commit_ts: i64) -> Binlog {
 async fn an_original_pump_is_pulled_through_its_own_service() {
     let pump = OriginalPump::new((1..100).map(binlog)).of_cluster(7).ending_after(2);
     let host = pump.serve().await.unwrap();
-    let member = Member { id: NodeId::new("original").unwrap(), host };
+    let member = Member { id: NodeId::new("original").unwrap(), host, is_replica: false };
 
     let mut stream = MergedStream::new(options(4, Some(11)), vec![member.clone()]);
     let mut commits = Vec::new();
