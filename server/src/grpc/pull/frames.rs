@@ -18,6 +18,7 @@ use prost::Message;
 use tonic::Status;
 
 use super::super::reader::ReadError;
+use super::joiner::{Joiner, SizedFragment};
 
 /// The size of gRPC's prefix: a flag and the length of the message.
 const PREFIX_BYTES: usize = 5;
@@ -28,6 +29,8 @@ const ENVELOPE_BYTES: usize = 64;
 #[derive(Debug)]
 pub(super) struct MessageEncoder {
     gzip: bool,
+    /// Set if the store has captured records.
+    joiner: Option<Joiner>,
     unfinished: Option<PartialMessage>,
     /// The commit_ts of the last record that was encoded.
     last_commit_ts: CommitTs,
@@ -56,8 +59,8 @@ pub(super) struct Encoded {
 
 impl MessageEncoder {
     /// Creates an encoder. With `gzip`, it compresses messages with a single fragment.
-    pub(super) fn new(gzip: bool) -> Self {
-        MessageEncoder { gzip, unfinished: None, last_commit_ts: CommitTs::ZERO }
+    pub(super) fn new(gzip: bool, joiner: Option<Joiner>) -> Self {
+        MessageEncoder { gzip, joiner, unfinished: None, last_commit_ts: CommitTs::ZERO }
     }
 
     /// Whether the last chunk ended in the middle of a message.
@@ -73,18 +76,23 @@ impl MessageEncoder {
             Err(error) => return Encoded { error: Some(error.into()), ..encoded },
         };
         encoded.is_range_complete = fragments.is_empty();
+        let fragments = match self.with_lengths(fragments, scan) {
+            Ok(fragments) => fragments,
+            Err(error) => return Encoded { error: Some(error), ..encoded },
+        };
         let size = |fragment: &Fragment| {
             PREFIX_BYTES + ENVELOPE_BYTES + fragment.extra.len() + fragment.payload.len()
         };
-        let mut buffer =
-            BytesMut::with_capacity(fragments.iter().filter(|f| is_single_fragment(f)).map(size).sum());
-        for fragment in fragments {
+        let mut buffer = BytesMut::with_capacity(
+            fragments.iter().map(|(f, _)| f).filter(|f| is_single_fragment(f)).map(size).sum(),
+        );
+        for (fragment, record_len) in fragments {
             self.warn_if_skipped(&fragment);
             encoded.last_commit_ts = Some(fragment.commit_ts);
             let appended = if is_single_fragment(&fragment) {
                 self.append_record(&fragment, &mut buffer)
             } else {
-                self.append_fragment(scan, fragment, &mut buffer, &mut encoded.chunks)
+                self.append_fragment(fragment, record_len, &mut buffer, &mut encoded.chunks)
             };
             if let Err(error) = appended {
                 encoded.error = Some(error);
@@ -95,6 +103,21 @@ impl MessageEncoder {
             encoded.chunks.push_back(buffer.freeze());
         }
         encoded
+    }
+
+    fn with_lengths(
+        &mut self,
+        fragments: Vec<Fragment>,
+        scan: &Scan,
+    ) -> Result<Vec<SizedFragment>, ReadError> {
+        if let Some(joiner) = &mut self.joiner {
+            return joiner.join(fragments, scan);
+        }
+        let with_length = |fragment: Fragment| {
+            let len = if fragment.sequence == 0 { scan.payload_len(&fragment)? } else { 0 };
+            Ok((fragment, len))
+        };
+        fragments.into_iter().map(with_length).collect()
     }
 
     /// Warns about a second record with the same commit_ts. A drainer of TiDB Binlog's Go version skips it, because it looks like a repetition.
@@ -152,13 +175,13 @@ impl MessageEncoder {
     /// Encodes one fragment of a record that has several.
     fn append_fragment(
         &mut self,
-        scan: &Scan,
         fragment: Fragment,
+        record_len: u64,
         buffer: &mut BytesMut,
         chunks: &mut VecDeque<Bytes>,
     ) -> Result<(), ReadError> {
         if fragment.sequence == 0 {
-            let remaining = scan.payload_len(&fragment)?;
+            let remaining = record_len;
             let Envelope { head, tail } = encode_envelope(&fragment, remaining)?;
             buffer.put_slice(&encode_prefix(false, head.len() as u64 + remaining + tail.len() as u64)?);
             buffer.put_slice(&head);
@@ -178,7 +201,7 @@ impl MessageEncoder {
         if !buffer.is_empty() {
             chunks.push_back(buffer.split().freeze());
         }
-        chunks.push_back(payload);
+        chunks.extend(Some(payload).filter(|payload| !payload.is_empty()));
         if last && let Some(PartialMessage { tail, .. }) = self.unfinished.take() {
             buffer.put_slice(&tail);
         }
@@ -228,7 +251,7 @@ mod tests {
             extra: binlog_proto::encode_extra(Some(b"k")),
             payload: Bytes::from_static(&[0x38, 0, 0x40, 0]),
         };
-        let encoder = MessageEncoder::new(false);
+        let encoder = MessageEncoder::new(false, None);
         let mut out = BytesMut::new();
         encoder.append_record(&record, &mut out).unwrap();
         let binlog = [0x08, 1, 0x10, 5, 0x18, 7, 0x22, 1, b'k', 0x38, 0, 0x40, 0];

@@ -4,6 +4,7 @@
 //! may read slowly.
 
 mod frames;
+mod joiner;
 mod stream;
 
 use std::convert::Infallible;

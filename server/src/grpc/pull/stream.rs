@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use binlog_storage::Scan;
-use binlog_types::{CommitTs, Range};
+use binlog_types::{CommitTs, GapReason, Range};
 use bytes::Bytes;
 use tokio::sync::watch;
 use tonic::Status;
@@ -12,6 +12,7 @@ use tonic::Status;
 use super::super::reader::{self, RangeReader, ReadError};
 use super::super::status;
 use super::frames::MessageEncoder;
+use super::joiner::Joiner;
 use crate::config::PurgedPull;
 use crate::context::SharedContext;
 
@@ -42,14 +43,16 @@ impl PullStream {
     /// Sends everything above `after`.
     pub(super) fn new(context: SharedContext, after: CommitTs, gzip: bool) -> Self {
         let watermark = context.watermark.subscribe();
+        let (joiner, start) =
+            context.store.captured_after().map(|_| Joiner::new(context.store.clone(), after)).unzip();
         PullStream {
             context,
             watermark,
-            read_through: after,
+            read_through: start.unwrap_or(after),
             last_sent_ts: after,
             last_sent_at: None,
             reader: None,
-            encoder: Some(MessageEncoder::new(gzip)),
+            encoder: Some(MessageEncoder::new(gzip, joiner)),
             ready_chunks: VecDeque::new(),
             pending_error: None,
         }
@@ -97,7 +100,7 @@ impl PullStream {
             if through <= self.read_through {
                 return Ok(false);
             }
-            let range = Range { after: self.read_through, through };
+            let range = Range { after: self.read_through, through: self.end_before_gap(through)? };
             self.reader = Some(RangeReader::open(&self.context.store, range).await?);
         }
         let Some(reader) = &mut self.reader else { return Ok(false) };
@@ -120,6 +123,22 @@ impl PullStream {
             self.read_through = through;
         }
         Ok(true)
+    }
+
+    /// Returns `through`, or the start of the first gap of the capture before it. Fails if the stream is at that gap, because
+    /// the protocol cannot tell the drainer about it.
+    fn end_before_gap(&self, through: CommitTs) -> Result<CommitTs, Status> {
+        let (store, after) = (&self.context.store, self.read_through.max(self.last_sent_ts));
+        if store.captured_after().is_none()
+            || self.context.settings.purged_pull == PurgedPull::Clamp
+            || through <= after
+        {
+            return Ok(through);
+        }
+        match store.first_gap(Range { after, through }, |gap| gap.reason != GapReason::NotCaptured) {
+            Some(gap) if gap.range.after <= self.read_through => Err(status::gap(&gap)),
+            gap => Ok(gap.map_or(through, |gap| gap.range.after)),
+        }
     }
 
     /// Waits until there is something to read or a fake binlog is due. False when the pump stops.
