@@ -9,6 +9,7 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 
 use crate::Error;
+use crate::capture::settings::CaptureSettings;
 use crate::free_space::SpaceProbe;
 
 const DEFAULT_PORT: u16 = 8250;
@@ -75,6 +76,14 @@ pub struct Config {
     pub cluster_dir: String,
     /// The data directory.
     pub data_dir: PathBuf,
+    /// Whether to read the changes from TiKV, instead of receiving binlogs from TiDB.
+    pub capture: bool,
+    /// The date or TSO after which the first capture begins. Empty: choose one.
+    #[serde(deserialize_with = "text_or_number")]
+    pub capture_after: String,
+    /// How far the capture may fall behind while it holds back TiKV's GC, as a duration.
+    #[serde(deserialize_with = "text_or_number")]
+    pub capture_gc_ttl: String,
     /// The interval between updates of this pump's entry in the registry, in seconds.
     pub heartbeat_interval: i64,
     /// How long to keep binlogs: a number of days, or a duration.
@@ -137,6 +146,9 @@ impl Default for Config {
             pd_urls: vec!["http://127.0.0.1:2379".to_owned()],
             cluster_dir: String::new(),
             data_dir: PathBuf::from("data.pump"),
+            capture: false,
+            capture_after: String::new(),
+            capture_gc_ttl: "24h".to_owned(),
             heartbeat_interval: 2,
             gc: "7".to_owned(),
             gc_hard_cap: String::new(),
@@ -171,6 +183,8 @@ pub(crate) struct Settings {
     pub(crate) pd_urls: Vec<String>,
     pub(crate) cluster_dir: Option<PathBuf>,
     pub(crate) data_dir: PathBuf,
+    /// None: the pump receives binlogs from TiDB.
+    pub(crate) capture: Option<CaptureSettings>,
     pub(crate) heartbeat_interval: Duration,
     pub(crate) retention: Retention,
     /// How long GC keeps binlogs that a drainer has not read. None: no limit.
@@ -282,6 +296,13 @@ impl Config {
             } else {
                 self.data_dir.clone()
             },
+            capture: CaptureSettings::parse(
+                self.capture,
+                &self.capture_after,
+                &self.capture_gc_ttl,
+                self.cluster_dir.is_empty(),
+            )
+            .map_err(invalid)?,
             heartbeat_interval: positive_seconds("heartbeat-interval", heartbeat_interval)?,
             retention,
             retention_limit,

@@ -41,6 +41,8 @@ pub(crate) struct Context {
     pub(crate) outcomes: Option<OutcomeClient>,
     pub(crate) watermark: WatermarkNotifier,
     pub(crate) schema: SchemaNotifier,
+    /// Why the capture does not advance. None if it does, or if the pump receives binlogs.
+    pub(crate) capture_problem: Mutex<Option<String>>,
     pub(crate) metrics: Metrics,
     pub(crate) disk: DiskSpace,
     pub(crate) gc: GcTrigger,

@@ -51,6 +51,14 @@ pub enum Error {
         /// The id of the configured cluster.
         configured: ClusterId,
     },
+    /// Binlogs of TiDB and changes captured from TiKV would meet in one store or one cluster.
+    #[error(
+        "binlogs of TiDB and the capture from TiKV cannot be mixed, because every change would be stored twice; {0}"
+    )]
+    MixedSources(String),
+    /// The first capture cannot begin.
+    #[error("cannot capture from TiKV: {0}")]
+    Capture(binlog_capture::Error),
     /// The pump cannot listen on its address.
     #[error("cannot listen on {addr}: {cause}")]
     Listen {

@@ -11,11 +11,15 @@ pub const PROGRAM: Program = Program {
     examples: &[
         ("Join a TiDB cluster:", "pump -pd-urls http://pd:2379 -data-dir /data/pump"),
         ("Keep the binlogs of 14 days:", "pump -pd-urls http://pd:2379 -data-dir /data/pump -gc 14"),
+        (
+            "Read the changes from TiKV, for TiDB 8.4 and later:",
+            "pump -capture -pd-urls http://pd:2379 -data-dir /data/pump",
+        ),
         ("Run without PD, on one machine:", "pump -cluster-dir /data/cluster -data-dir /data/pump"),
     ],
     commands: &[],
     env_prefix: "PUMP_",
-    groups: &[CLUSTER, STORE, SERVING, HTTP, TLS, LOG, COMPATIBILITY],
+    groups: &[CLUSTER, CAPTURE, STORE, SERVING, HTTP, TLS, LOG, COMPATIBILITY],
     flags_of_other_commands: &[],
 };
 
@@ -51,6 +55,27 @@ const CLUSTER: Group = Group::new(
             "COMMIT_TS",
             "Start although another pump of this name had binlogs that are lost. Copy the commit_ts from the error message. The pump records the loss as a gap.",
         ),
+    ],
+);
+
+const CAPTURE: Group = Group::new(
+    "Capture",
+    &[
+        Flag::switch(
+            "capture",
+            "Read the changes from TiKV 6.5 or later, instead of receiving binlogs from TiDB. The first start needs an empty data directory.",
+        ),
+        Flag::text(
+            "capture-after",
+            "TIME",
+            "The first start captures the transactions after this date or TSO. Default: the lowest checkpoint of the drainers, or else now.",
+        ),
+        Flag::text(
+            "capture-gc-ttl",
+            "DURATION",
+            "How far the capture may fall behind before TiKV may delete old versions that it still needs. The pump then records a gap.",
+        )
+        .default("24h"),
     ],
 );
 

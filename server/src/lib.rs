@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! TiDB ──WriteBinlog──► grpc ──► store_writer ──batches──► storage
+//! TiKV ──change feed──► capture ─────────────────────────► storage
 //! drainer ◄──PullBinlogs, Scan── grpc ◄─────────────────── storage
 //! ```
 //!
@@ -14,6 +15,8 @@
 //! **Invariant:** no stream goes beyond the store's watermark. No new binlog can arrive at or below the watermark.
 
 mod budget;
+mod capture;
+mod cluster_access;
 mod config;
 mod connection_slots;
 mod context;

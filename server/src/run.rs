@@ -7,8 +7,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use binlog_cluster::{
-    Action, EmbeddedCluster, LeaseHolder, NameLease, NodeKind, NodeState, Oracle, PdClient, Registry,
-    RunningNode,
+    Action, EmbeddedCluster, LeaseHolder, NameLease, NodeKind, NodeState, Oracle, PdClient, RunningNode,
 };
 use binlog_index::IndexDirectory;
 use binlog_storage::{Options, Store};
@@ -21,6 +20,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::budget::Budget;
+use crate::cluster_access::{ClusterAccess, connect_to_cluster};
 use crate::config::{Config, Settings};
 use crate::context::{CallCounts, Context, DiskSpace, GcTrigger, SchemaNotifier, SharedContext};
 use crate::data_dir::DataDir;
@@ -34,7 +34,7 @@ use crate::serve::Services;
 use crate::takeover::Takeover;
 use crate::watermark::WatermarkNotifier;
 use crate::{
-    disk_monitor, gc, hold, indexer, known_pumps, registrar, resolver, schema_follower, status_log,
+    capture, disk_monitor, gc, hold, indexer, known_pumps, registrar, resolver, schema_follower, status_log,
     timestamps,
 };
 
@@ -45,8 +45,6 @@ const REQUEST_BUDGET_BYTES: u64 = 256 << 20;
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(2);
 /// How many connections may wait to be accepted.
 const MAX_UNACCEPTED_CONNECTIONS: u32 = 1024;
-/// How many times the pump tries to reach PD when it starts. A failed attempt takes ten seconds.
-const MAX_PD_ATTEMPTS: u32 = 10;
 const BACKGROUND_TASKS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs a pump until `shutdown` ends, or until an operator pauses or closes it.
@@ -71,16 +69,6 @@ pub struct Pump {
     tasks: JoinSet<()>,
     /// Keeps the data directory locked until the pump has stopped.
     data_dir: DataDir,
-}
-
-/// The cluster that the pump belongs to, and the clients that reach it.
-struct ClusterAccess {
-    cluster: ClusterId,
-    registry: Registry,
-    /// The directory that replaces PD. None with PD.
-    embedded: Option<EmbeddedCluster>,
-    /// The client of PD. None in an embedded cluster.
-    pd: Option<PdClient>,
 }
 
 /// Starts a pump. When this returns, the pump is online.
@@ -114,7 +102,10 @@ async fn start_unless_shutdown(config: Config, shutdown: impl Future<Output = ()
     metrics.runtime.add_runtime(Handle::current());
     let mut options = Options::new(cluster_access.cluster, node_id.clone(), clock.clone());
     options.tuning.observer = metrics.batch_observer();
-    let store = open_store(&data_dir, &settings, options).await?;
+    let store = tokio::select! {
+        store = open_store_for_source(&data_dir, &settings, options, &cluster_access) => store?,
+        () = &mut shutdown => return Err(Error::Interrupted),
+    };
     let stop = CancellationToken::new();
     let time = time_source(&cluster_access, &store, &node_id, &settings, &clock, stop.clone())?;
     let now = tokio::select! {
@@ -130,7 +121,8 @@ async fn start_unless_shutdown(config: Config, shutdown: impl Future<Output = ()
         owner: store.uuid().to_string(),
         incarnation: store.incarnation(),
     };
-    let node = RunningNode::new(cluster_access.registry.clone(), NodeKind::Pump, holder, NodeState::Offline);
+    let node = RunningNode::new(cluster_access.registry.clone(), NodeKind::Pump, holder, NodeState::Offline)
+        .with_capture(settings.capture.is_some());
     let lease = tokio::select! {
         lease = node.claim_name(settings.heartbeat_interval, now) => lease.map_err(Error::cluster(REGISTER_ACTION))?,
         () = &mut shutdown => return Err(Error::Interrupted),
@@ -158,6 +150,7 @@ async fn start_unless_shutdown(config: Config, shutdown: impl Future<Output = ()
         run_time: Mutex::new(run_time),
         watermark: WatermarkNotifier::new(&store),
         schema: SchemaNotifier::new(&store, clock.clone()),
+        capture_problem: Mutex::default(),
         metrics,
         disk: DiskSpace::new(settings.min_free_bytes),
         gc: GcTrigger::default(),
@@ -221,40 +214,6 @@ fn bind_to(addr: SocketAddr) -> std::io::Result<(TcpSocket, SocketAddr)> {
     Ok((socket, addr))
 }
 
-async fn connect_to_cluster(settings: &Settings) -> Result<ClusterAccess, Error> {
-    if let Some(dir) = &settings.cluster_dir {
-        let cluster = EmbeddedCluster::open_or_create(dir)
-            .map_err(Error::cluster("cannot open the cluster directory"))?;
-        return Ok(ClusterAccess {
-            cluster: cluster.cluster_id(),
-            registry: cluster.registry(),
-            embedded: Some(cluster),
-            pd: None,
-        });
-    }
-    let pd = connect_to_pd(settings).await?;
-    let registry = Registry::etcd(&settings.pd_urls, &settings.security)
-        .await
-        .map_err(Error::cluster("cannot connect to PD's etcd"))?;
-    Ok(ClusterAccess { cluster: pd.cluster_id(), registry, embedded: None, pd: Some(pd) })
-}
-
-/// Connects to PD. When a whole cluster starts, PD may start later than the pumps. So this tries for as long as the pump of TiDB Binlog's Go version.
-async fn connect_to_pd(settings: &Settings) -> Result<PdClient, Error> {
-    let mut attempts = 1;
-    loop {
-        match PdClient::connect(&settings.pd_urls, &settings.security).await {
-            Ok(pd) => return Ok(pd),
-            // Try again without a pause: the attempt has taken ten seconds.
-            Err(error) if error.is_retryable() && attempts < MAX_PD_ATTEMPTS => {
-                tracing::warn!(%error, attempts, "PD does not answer yet; trying again");
-                attempts += 1;
-            }
-            Err(error) => return Err(Error::cluster("cannot connect to PD")(error)),
-        }
-    }
-}
-
 /// Takes over this pump's name. Fails if another pump used the name last, and drainers may still need binlogs that only that pump has. With PD, also
 /// keeps a pump of the Go version from starting in the data directory. Returns the state that the registry has for the name.
 async fn take_over_name(
@@ -269,7 +228,10 @@ async fn take_over_name(
     let entry = entry.map_err(Error::cluster("cannot read this pump's entry in the registry"))?;
     let takeover =
         Takeover { data_dir: data_dir.path(), store, registry, entry: entry.as_ref(), accepted_loss, now };
-    takeover.run().await?;
+    // A pump that captures tells readers where it begins. So they notice if an earlier store had more.
+    if store.captured_after().is_none() {
+        takeover.run().await?;
+    }
     if cluster_access.embedded.is_none() {
         data_dir.block_original()?;
     }
@@ -287,6 +249,26 @@ fn listen_on_socket(path: &Path) -> Result<UnixListener, Error> {
         Err(_) => {}
     }
     UnixListener::bind(path).map_err(listen_error)
+}
+
+/// Opens the store, and checks that it fits the setting `capture`. With that setting, prepares a new store for captured
+/// records.
+async fn open_store_for_source(
+    data_dir: &DataDir,
+    settings: &Settings,
+    options: Options,
+    cluster_access: &ClusterAccess,
+) -> Result<Store, Error> {
+    let store = open_store(data_dir, settings, options.clone()).await?;
+    capture::start::check_source(settings.capture.is_some(), &store, &cluster_access.registry).await?;
+    let (Some(capture), Some(pd), None) = (settings.capture, &cluster_access.pd, store.captured_after())
+    else {
+        return Ok(store);
+    };
+    let after = capture::start::first_position(capture, &store, &cluster_access.registry, pd).await?;
+    store.switch_to_capture(after).map_err(Error::store("prepare the store for the capture"))?;
+    drop(store);
+    open_store(data_dir, settings, options).await
 }
 
 async fn open_store(data_dir: &DataDir, settings: &Settings, mut options: Options) -> Result<Store, Error> {
@@ -363,6 +345,10 @@ impl Pump {
         // Start this before `register`, which may wait until every drainer is notified. Drainers that know this pump earlier already wait for
         // its watermark, so it has to advance.
         self.tasks.spawn(timestamps::run(context.clone()));
+        if let (Some(settings), Some(pd)) = (context.settings.capture, pd.clone()) {
+            let (runtime, context) = (Handle::current(), context.clone());
+            self.tasks.spawn_blocking(move || runtime.block_on(capture::run(context, pd, settings)));
+        }
         registrar::register(context, now).await?;
         self.tasks.spawn(registrar::notify_online(context.clone()));
         if let Some(cluster) = embedded {
@@ -387,7 +373,7 @@ impl Pump {
                 context.stop.run_until_cancelled(push).await;
             });
         }
-        if let Some(pd) = pd {
+        if let Some(pd) = pd.filter(|_| context.settings.capture.is_none()) {
             self.tasks.spawn(resolver::run(context.clone()));
             self.tasks.spawn(resolver::service_safe_point::run(context.clone(), pd.clone()));
             // A cluster can have tens of thousands of schema versions. Reading them must not block the thread that accepts connections.

@@ -46,6 +46,11 @@ impl PumpService {
     }
 
     async fn store_binlog(&self, payload: Bytes, permit: Option<RequestPermit>) -> Result<(), Status> {
+        if self.context.settings.capture.is_some() {
+            return Err(Status::unknown(
+                "this pump captures from TiKV and takes no binlogs: restart TiDB with binlog.enable = false",
+            ));
+        }
         let request = mapping::Request::decode(payload).map_err(|e| Status::unknown(e.to_string()))?;
         match request {
             mapping::Request::Ping => {

@@ -169,23 +169,11 @@ fn decode_entry(entry: &SchemaEntry) -> Result<SchemaObject, Status> {
 
 /// Encodes an object for the store.
 pub(crate) fn encode_entry(object: &SchemaObject) -> Result<SchemaEntry, String> {
-    let kind = match ObjectKind::try_from(object.kind) {
-        Ok(
-            kind @ (ObjectKind::Database | ObjectKind::Table | ObjectKind::Job | ObjectKind::EnforcedIndexes),
-        ) => kind as u8,
-        Ok(ObjectKind::Unspecified) | Err(_) => {
-            return Err(format!(
-                "schema object id {} version {} has the unknown kind {}",
-                object.id, object.schema_version, object.kind
-            ));
-        }
-    };
-    Ok(SchemaEntry {
-        kind,
-        id: object.id,
-        schema_version: SchemaVersion(object.schema_version),
-        value: object.encode_to_vec().into(),
-    })
+    if object.kind() == ObjectKind::Unspecified {
+        let SchemaObject { id, schema_version, kind, .. } = object;
+        return Err(format!("schema object id {id} version {schema_version} has the unknown kind {kind}"));
+    }
+    Ok(binlog_capture::schema_entry(object))
 }
 
 #[cfg(test)]

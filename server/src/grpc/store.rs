@@ -67,6 +67,7 @@ impl Service for StoreService {
             safe_point: store.safe_point().raw(),
             state: self.context.node.state().to_string(),
             registration_ts: self.context.registration_ts().raw(),
+            captured_after: store.captured_after().map(|after| after.raw()),
         }))
     }
 

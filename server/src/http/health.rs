@@ -20,16 +20,16 @@ pub(super) async fn metrics(State(context): State<SharedContext>) -> Response {
     }
 }
 
-/// `GET /health`: 200 if the store accepts writes, otherwise 503 with the reason.
+/// `GET /health`: 200 if the store accepts writes and a capture advances, otherwise 503 with the reason.
 pub(super) async fn health(State(context): State<SharedContext>) -> Response {
-    match context.store.poison_reason() {
-        None => text("ok\n"),
-        Some(reason) => (
-            StatusCode::SERVICE_UNAVAILABLE,
-            text(format!("the pump refuses writes until it is restarted: {reason}\n")),
-        )
-            .into_response(),
-    }
+    let reason = if let Some(reason) = context.store.poison_reason() {
+        format!("the pump refuses writes until it is restarted: {reason}\n")
+    } else if let Some(problem) = context.capture_problem.lock().as_ref() {
+        format!("the capture does not advance: {problem}\n")
+    } else {
+        return text("ok\n");
+    };
+    (StatusCode::SERVICE_UNAVAILABLE, text(reason)).into_response()
 }
 
 /// `GET /ready`: 200 if the pump accepts prewrites, otherwise 503 with the reason.

@@ -49,7 +49,7 @@ pub(super) async fn find_transaction(
         if pump.node_id == *context.node.id() || pump.state == NodeState::Offline {
             continue;
         }
-        let member = Member { id: pump.node_id.clone(), host: pump.host };
+        let member = Member { id: pump.node_id.clone(), host: pump.host, is_replica: false };
         let lookup = pump_has(stream_options(context, commit_ts), member, start_ts);
         lookups.spawn(async move { (pump.node_id, timeout(ANSWER_TIMEOUT, lookup).await) });
     }

@@ -61,6 +61,7 @@ impl OutcomeClient {
         let lost_through =
             if rollback_if_not_exist { self.lost_through(start_ts, watermark).await? } else { None };
         let query = CheckTxnStatus {
+            force_sync_commit: false,
             primary: key.to_vec(),
             start_ts,
             now,

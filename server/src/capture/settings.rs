@@ -1,0 +1,70 @@
+//! The checked settings of a pump that captures.
+
+use std::time::Duration;
+
+use binlog_types::{CommitTs, output_zone, parse_retention, parse_ts};
+
+/// The shortest `capture-gc-ttl`. After a crash, the pump captures the last five minutes again.
+const MIN_GC_TTL: Duration = Duration::from_secs(600);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct CaptureSettings {
+    /// Where a new store begins. None: the pump chooses.
+    pub(crate) after: Option<CommitTs>,
+    /// How far the capture may fall behind while it holds back TiKV's GC.
+    pub(crate) gc_ttl: Duration,
+}
+
+impl CaptureSettings {
+    /// Checks the values of `capture`, `capture-after` and `capture-gc-ttl`. None: the pump does not capture.
+    pub(crate) fn parse(
+        captures: bool,
+        after: &str,
+        gc_ttl: &str,
+        has_pd: bool,
+    ) -> Result<Option<Self>, String> {
+        let after = Some(after.trim()).filter(|text| !text.is_empty());
+        match (captures, after) {
+            (false, None) => return Ok(None),
+            (false, Some(_)) => {
+                return Err("capture-after is set, but capture is not: add -capture".to_owned());
+            }
+            (true, _) if !has_pd => {
+                return Err("capture reads from TiKV, so it needs pd-urls instead of cluster-dir".to_owned());
+            }
+            (true, _) => {}
+        }
+        let after = after.map(|text| parse_ts(text, &output_zone())).transpose();
+        let after = after.map_err(|error| format!("capture-after: {error}"))?.map(CommitTs::from);
+        match parse_retention(gc_ttl.trim()).map_err(|error| format!("capture-gc-ttl: {error}"))? {
+            gc_ttl if gc_ttl >= MIN_GC_TTL => Ok(Some(CaptureSettings { after, gc_ttl })),
+            _ => Err(format!("capture-gc-ttl is {gc_ttl}; it must be at least 10m")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn settings_that_cannot_work_are_refused() {
+        assert_eq!(CaptureSettings::parse(false, "", "24h", false), Ok(None));
+        let settings = CaptureSettings::parse(true, "471203968188678145", "2h", true).unwrap().unwrap();
+        assert_eq!(
+            (settings.after.unwrap().raw(), settings.gc_ttl.as_secs()),
+            (471_203_968_188_678_145, 7200)
+        );
+        for (captures, after, ttl, has_pd, reason) in [
+            (false, "471203968188678145", "24h", true, "add -capture"),
+            (true, "", "24h", false, "needs pd-urls"),
+            (true, "soon", "24h", true, "capture-after"),
+            (true, "", "1m", true, "at least 10m"),
+        ] {
+            assert!(
+                CaptureSettings::parse(captures, after, ttl, has_pd).unwrap_err().contains(reason),
+                "{reason}"
+            );
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! Decides whether a pump may start with or without `-capture`, and where a new capture begins.
+//!
+//! **Invariant:** a cluster's pumps either all capture, or all receive binlogs. Otherwise every change would be stored
+//! twice.
+
+use binlog_capture::{Capture, check_stores};
+use binlog_cluster::{NodeKind, NodeState, NodeStatus, PdClient, Registry};
+use binlog_storage::Store;
+use binlog_types::{CommitTs, utc};
+
+use super::safe_point::SafePoint;
+use super::settings::CaptureSettings;
+use crate::error::Error;
+
+/// Checks that the store, the other pumps and the TiDB servers all use the same way to get the changes.
+pub(crate) async fn check_source(captures: bool, store: &Store, registry: &Registry) -> Result<(), Error> {
+    let is_captured = store.captured_after().is_some();
+    if is_captured && !captures {
+        return Err(Error::MixedSources(
+            "the data directory has changes that were captured from TiKV: add -capture".to_owned(),
+        ));
+    }
+    if captures && !is_captured && store.watermark() > CommitTs::ZERO {
+        return Err(Error::MixedSources(
+            "the data directory has binlogs of TiDB: give -capture an empty one".to_owned(),
+        ));
+    }
+    let pumps =
+        registry.list_readable(NodeKind::Pump).await.map_err(Error::cluster("cannot list the pumps"))?;
+    let is_other_kind = |pump: &&NodeStatus| pump.state != NodeState::Offline && pump.captures() != captures;
+    if let Some(NodeStatus { node_id, .. }) = pumps.iter().find(is_other_kind) {
+        let source = if captures { "receives binlogs from TiDB" } else { "captures from TiKV" };
+        return Err(Error::MixedSources(format!(
+            "pump {node_id} {source}: take it offline first (binlogctl -cmd offline-pump -node-id {node_id})"
+        )));
+    }
+    if captures {
+        let servers = registry
+            .tidb_servers_with_binlog()
+            .await
+            .map_err(Error::cluster("cannot list the TiDB servers"))?;
+        if !servers.is_empty() {
+            return Err(Error::MixedSources(format!(
+                "TiDB still sends binlogs ({}): restart it with binlog.enable = false first",
+                servers.join(", ")
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the commit_ts after which a new store begins, and makes TiKV keep the later versions. Also checks that TiKV can
+/// be read, so that a wrong certificate stops the start.
+pub(crate) async fn first_position(
+    settings: CaptureSettings,
+    store: &Store,
+    registry: &Registry,
+    pd: &PdClient,
+) -> Result<CommitTs, Error> {
+    let pd_error = || Error::cluster("cannot make TiKV keep old versions");
+    check_stores(pd).await.map_err(Error::Capture)?;
+    let now = CommitTs::from(pd.ts().await.map_err(pd_error())?);
+    Capture::read_schema(pd, now).await.map_err(Error::Capture)?;
+    let wanted = match settings.after {
+        Some(after) if after > now => {
+            return Err(Error::Config(format!("capture-after is in the future: {}", utc(after.ts()))));
+        }
+        Some(after) => after,
+        None => lowest_checkpoint(registry).await?.unwrap_or(now).min(now),
+    };
+    let mut safe_point = SafePoint::new(pd.clone(), &store.node_id(), settings.gc_ttl);
+    let oldest = safe_point.renew(wanted, now).await.map_err(pd_error())?;
+    if settings.after.is_some() && oldest > wanted {
+        safe_point.release().await.map_err(pd_error())?;
+        return Err(Error::Config(format!(
+            "capture-after is {}, but TiKV only has the changes after {} (TSO {oldest})",
+            utc(wanted.ts()),
+            utc(oldest.ts())
+        )));
+    }
+    Ok(oldest)
+}
+
+/// The lowest checkpoint of the drainers that have not left the cluster.
+async fn lowest_checkpoint(registry: &Registry) -> Result<Option<CommitTs>, Error> {
+    let drainers = registry
+        .list_readable(NodeKind::Drainer)
+        .await
+        .map_err(Error::cluster("cannot list the drainers"))?;
+    let active =
+        drainers.iter().filter(|drainer| drainer.state != NodeState::Offline && drainer.max_commit_ts > 0);
+    Ok(active.map(|drainer| CommitTs::new(drainer.max_commit_ts as u64)).min())
+}
