@@ -61,8 +61,10 @@ async fn update_members(
     for node in &offline {
         context.reader_state.forget_store(&node.node_id);
     }
-    let mut pumps: Vec<Member> =
-        active.into_iter().map(|node| Member { id: node.node_id, host: node.host }).collect();
+    let mut pumps: Vec<Member> = active
+        .into_iter()
+        .map(|node| Member { is_replica: node.captures(), id: node.node_id, host: node.host })
+        .collect();
     // Keep reading a pump that vanishes from the registry without going offline, as the Go version of TiDB Binlog does.
     for member in known_members.iter().flatten() {
         let is_known =
@@ -97,6 +99,10 @@ fn warn_unreachable_pump(context: &Context, warned_at: &mut Option<Instant>) {
         return;
     }
     *warned_at = Some(Instant::now());
+    if slowest.is_replica {
+        tracing::warn!(pump = %slowest.id, host = slowest.host, why = slowest.activity, "a pump that captures does not answer; replication continues if another one does");
+        return;
+    }
     tracing::warn!(
         pump = %slowest.id,
         host = slowest.host,
