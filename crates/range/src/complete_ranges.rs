@@ -17,8 +17,9 @@ impl RangeFeed {
 
     /// Returns the longest complete range that starts after `after`. If it ends before the newest binlog, also returns why.
     pub fn complete_after(&self, after: CommitTs) -> (Range, Option<Error>) {
-        let holdings = self.holdings();
-        let through = holdings.iter().map(|holding| holding.range.through).min().unwrap_or_default();
+        let ends = self.holdings().into_iter().map(|holding| holding.range.through);
+        let are_replicas = matches!(self, RangeFeed::Pumps(pumps) if pumps.are_replicas());
+        let through = if are_replicas { ends.max() } else { ends.min() }.unwrap_or_default();
         let range = Range { after, through: through.max(after) };
         if range.is_empty() {
             return (range, None);

@@ -124,6 +124,20 @@ pub enum Error {
         /// The end of the range.
         through: CommitTs,
     },
+    /// TiKV's change feed cannot be read.
+    #[error("cannot read the changes from TiKV: {0}")]
+    CaptureFailed(Box<binlog_capture::Error>),
+    /// TiKV's GC has deleted versions of the range.
+    #[error(
+        "the range starts at {}, but TiKV only has the changes after {}. Start there (-after-tso {oldest}), or read from pumps",
+        local_time(after.ts()), local_time(oldest.ts())
+    )]
+    StartsBeforeTikv {
+        /// The start of the range, exclusive.
+        after: CommitTs,
+        /// TiKV has the changes above this TSO.
+        oldest: CommitTs,
+    },
     /// A store directory cannot be opened or read.
     #[error("cannot read the store {path}")]
     StoreFailed {

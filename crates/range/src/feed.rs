@@ -4,7 +4,9 @@ mod duplicates;
 pub(crate) mod files;
 pub(crate) mod pump_info;
 pub(crate) mod pumps;
+mod replicas;
 pub(crate) mod stores;
+mod tikv;
 
 use binlog_catalog::TableFilter;
 use binlog_index::Selection;
@@ -16,7 +18,7 @@ use crate::error::Error;
 use crate::missing_binlogs::{CompletenessCheck, gaps_or_error};
 use crate::names::{self, RequiredNames};
 use crate::reader::RangeReader;
-use crate::settings::{RangeSettings, Source};
+use crate::settings::{RangeSettings, RunningPumps, Source};
 
 /// An open source of binlogs. It can be read more than once.
 #[derive(Debug)]
@@ -46,12 +48,23 @@ impl RangeFeed {
             }
             Source::Pumps { running, stores } => {
                 let pumps = Pumps::open(running, stores, &settings.cluster, settings.allow_gaps);
-                let mut pumps = Box::new(Box::pin(pumps).await?);
-                pumps.unknown_ddl = settings.unknown_ddl;
-                pumps.spool_dir.clone_from(&settings.spool_dir);
-                Ok(RangeFeed::Pumps(pumps))
+                Ok(Self::of_pumps(Box::pin(pumps).await?, settings))
+            }
+            Source::Tikv => {
+                let directory = Box::pin(tikv::capture_range(settings)).await?;
+                let stores = [directory.path().to_owned()];
+                let mut pumps =
+                    Box::pin(Pumps::open(&RunningPumps::None, &stores, &settings.cluster, false)).await?;
+                pumps.temporary_store = Some(directory);
+                Ok(Self::of_pumps(pumps, settings))
             }
         }
+    }
+
+    fn of_pumps(mut pumps: Pumps, settings: &RangeSettings) -> Self {
+        pumps.unknown_ddl = settings.unknown_ddl;
+        pumps.spool_dir.clone_from(&settings.spool_dir);
+        RangeFeed::Pumps(Box::new(pumps))
     }
 
     /// The cluster that the binlogs come from. 0: not known, because binlog files do not name it.

@@ -8,12 +8,15 @@ use crate::directory_content::DirectoryContent;
 use crate::error::Error;
 
 const PD_SCHEME: &str = "pd://";
+const TIKV_SCHEME: &str = "tikv://";
 
 /// What the values of `-from` name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NamedSources {
     /// Addresses of PD, as `HOST:PORT`.
     pub pd: Vec<String>,
+    /// Whether `pd` was written as `tikv://…`: read the changes from TiKV itself, not from pumps.
+    pub reads_tikv: bool,
     /// Addresses of pumps, as `HOST:PORT`.
     pub pumps: Vec<String>,
     /// Directories of embedded clusters.
@@ -25,7 +28,7 @@ pub struct NamedSources {
 }
 
 impl NamedSources {
-    /// Reads the values: `pd://HOST:PORT`, `HOST:PORT` or a directory.
+    /// Reads the values: `pd://HOST:PORT`, `tikv://HOST:PORT`, `HOST:PORT` or a directory.
     ///
     /// # Errors
     /// [`Error::InvalidSettings`] for another URL, and for a directory without binlogs.
@@ -35,7 +38,8 @@ impl NamedSources {
         let mut follows_pd = false;
         for value in values {
             // The list was split at commas, so the further addresses of `pd://A:1,B:2` are values of their own.
-            let address = value.strip_prefix(PD_SCHEME);
+            sources.reads_tikv |= value.starts_with(TIKV_SCHEME);
+            let address = value.strip_prefix(PD_SCHEME).or(value.strip_prefix(TIKV_SCHEME));
             let address = address.or((follows_pd && is_address(value)).then_some(value.as_str()));
             follows_pd = address.is_some();
             let shown = without_password(value);
@@ -58,6 +62,11 @@ impl NamedSources {
                     None => sources.add_directory(value.into())?,
                 },
             }
+        }
+        if sources.reads_tikv
+            && (sources.pd.len() < values.len() || values.iter().any(|value| value.starts_with(PD_SCHEME)))
+        {
+            return refuse("-from tikv://… cannot be combined with other sources".to_owned());
         }
         if sources.clusters.len() > 1 || !sources.clusters.is_empty() && !sources.pd.is_empty() {
             return refuse(
@@ -108,6 +117,7 @@ mod tests {
         assert_eq!(parse(&[&path("cluster")]).unwrap().clusters.len(), 1);
         for (values, reason) in [
             (&["pd://a"][..], "pd://HOST:PORT"),
+            (&["tikv://a:1", &path("pump")], "cannot be combined"),
             (&["s3://x/y"], "s3:// is not known"),
             (&["/missing"], "no such directory"),
             (&["pd://a:1", &path("cluster")], "more than one cluster"),

@@ -63,6 +63,8 @@ pub enum Source {
         /// The data directories of pumps that do not run.
         stores: Vec<PathBuf>,
     },
+    /// The old versions of rows that TiKV still has. This needs no pump.
+    Tikv,
     /// Binlog files of the original drainer.
     Files {
         /// The directory that holds them.

@@ -1,4 +1,4 @@
-//! Finds the running pumps, and asks each which binlogs it has: up to its watermark, without purged ones and gaps.
+//! Finds the running pumps, and asks each for its watermark, its safe point and its gaps.
 
 use std::time::Duration;
 
@@ -7,8 +7,10 @@ use binlog_proto::store::{HelloResponse, StatsResponse};
 use binlog_pull::{ConnectOptions, Member, PumpClient};
 use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, SourceGap, Ts};
 
+use super::replicas::Replica;
 use super::stores::Stores;
 use crate::error::Error;
+use crate::holding::Holding;
 use crate::missing_binlogs::MissingBinlogs;
 use crate::settings::ClusterAccess;
 
@@ -19,7 +21,7 @@ pub struct PumpInfo {
     pub member: Member,
     /// The pump is complete through this commit_ts.
     pub watermark: CommitTs,
-    /// Binlogs at or below it may be deleted.
+    /// Binlogs at or below this commit_ts may already be purged.
     pub safe_point: CommitTs,
     /// The pump received its first binlog after this TSO. 0: not known.
     pub begins_after: CommitTs,
@@ -30,6 +32,19 @@ pub struct PumpInfo {
     pub is_original: bool,
     /// The connection. None for an original pump.
     pub(super) client: Option<PumpClient>,
+}
+
+impl PumpInfo {
+    pub(super) fn holding(&self) -> Holding {
+        let range = Range { after: self.safe_point.max(self.begins_after), through: self.watermark };
+        Holding { name: format!("pump {}", self.member.id), range, gaps: self.gaps.clone() }
+    }
+
+    /// None: the pump does not capture from TiKV.
+    pub(super) fn as_replica(&self) -> Option<Replica> {
+        let replica = || Replica { holding: self.holding(), safe_point: self.safe_point, is_running: true };
+        self.member.is_replica.then(replica)
+    }
 }
 
 /// A pump that does not answer.
@@ -95,13 +110,13 @@ fn text_without_pump(error: &binlog_pull::Error) -> String {
 
 /// The answer of a pump.
 pub(super) enum Answer {
-    Ours(Box<PumpStatus>),
+    Ours(Box<PumpResponses>),
     /// The pump is an original one, which does not report what it has.
     Original,
 }
 
 /// The answers of one of our pumps.
-pub(super) struct PumpStatus {
+pub(super) struct PumpResponses {
     pub(super) client: PumpClient,
     pub(super) hello: HelloResponse,
     pub(super) stats: StatsResponse,
@@ -132,7 +147,7 @@ async fn ask_pump(host: &str, connect: &ConnectOptions) -> Result<Answer, String
         hello => hello.map_err(error_text)?,
     };
     let stats = client.stats().await.map_err(error_text)?;
-    Ok(Answer::Ours(Box::new(PumpStatus { client, hello, stats })))
+    Ok(Answer::Ours(Box::new(PumpResponses { client, hello, stats })))
 }
 
 /// Connects to PD for everything that an original pump does not report: the cluster, the time and the schema history.
@@ -155,7 +170,7 @@ pub(super) async fn original_pump_info(
     let id = id.map_err(|e| Error::PumpUnreachable { host: host.clone(), message: e.to_string() })?;
     let watermark = pd.ts().await?.into();
     Ok(PumpInfo {
-        member: Member { id, host },
+        member: Member { id, host, is_replica: false },
         watermark,
         safe_point: CommitTs::ZERO,
         begins_after: CommitTs::ZERO,
@@ -165,13 +180,16 @@ pub(super) async fn original_pump_info(
     })
 }
 
-/// The TSO after which a pump received its first binlog: the time when it was registered. A pump that was registered again later has older
-/// records. Then the first of them counts.
+/// The TSO after which a pump received its first binlog: the time when it was registered. If the pump registered again and holds older
+/// records, returns the TSO just before its oldest record.
 async fn begins_after(
     client: &PumpClient,
     hello: &HelloResponse,
     gaps: &[Gap],
 ) -> Result<CommitTs, binlog_pull::Error> {
+    if let Some(after) = hello.captured_after {
+        return Ok(CommitTs::new(after));
+    }
     let registered = CommitTs::new(hello.registration_ts);
     let (after, through) = (CommitTs::new(hello.safe_point), registered.min(CommitTs::new(hello.watermark)));
     if after >= through {
@@ -198,7 +216,7 @@ pub(super) async fn read_pump_info(
     let begins_after = begins_after(&client, hello, &gaps).await;
     let begins_after = begins_after.map_err(|error| unreachable_error(&host, &error))?;
     Ok(PumpInfo {
-        member: Member { id, host },
+        member: Member { id, host, is_replica: hello.captured_after.is_some() },
         watermark: CommitTs::new(hello.watermark),
         safe_point: CommitTs::new(hello.safe_point),
         begins_after,

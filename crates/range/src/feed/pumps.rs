@@ -11,14 +11,16 @@ use binlog_pull::{
     ConnectOptions, EventStream, KnownGaps, Member, MergedStream, SchemaFetcher, SchemaSource, SchemaStart,
     StreamOptions, TikvSchema,
 };
-use binlog_types::{ClusterId, CommitTs, NodeId, Range, SchemaVersion, SystemClock, Ts, local_time};
+use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, SchemaVersion, SystemClock, Ts, local_time};
+use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
 use super::duplicates::find_duplicates;
 use super::pump_info::{
-    Answer, PumpInfo, PumpStatus, UnreachablePump, ask_pumps, connect_pd_for_original, list_pumps,
+    Answer, PumpInfo, PumpResponses, UnreachablePump, ask_pumps, connect_pd_for_original, list_pumps,
     original_pump_info, read_pump_info, unreachable_error,
 };
+use super::replicas::{self, Replica};
 use super::stores::Stores;
 use crate::error::Error;
 use crate::holding::Holding;
@@ -49,7 +51,7 @@ pub struct Pumps {
     /// Pumps that are offline in the registry and whose stores were not given, and when each was last seen
     /// (0: not known). Their binlogs are not read.
     pub offline: Vec<(NodeId, Ts)>,
-    /// Pumps that did not answer. Empty unless `allow_gaps` is set.
+    /// Pumps that did not answer. Empty unless `allow_gaps` is set, or the pumps are replicas.
     pub unreachable: Vec<UnreachablePump>,
     /// What to do with DDL of a kind that this version does not know.
     pub(super) unknown_ddl: UnknownDdlPolicy,
@@ -62,6 +64,8 @@ pub struct Pumps {
     connect: ConnectOptions,
     /// Where to read the schema history if some pumps are of the original, the Go version of TiDB Binlog.
     schema_source: Option<Arc<dyn SchemaSource>>,
+    /// The directory of a store that is deleted with this value.
+    pub(super) temporary_store: Option<TempDir>,
 }
 
 impl Pumps {
@@ -103,7 +107,7 @@ impl Pumps {
         for (host, answer) in answers {
             let (info, pump_cluster) = match answer {
                 Answer::Ours(status) => {
-                    let PumpStatus { client, hello, stats } = *status;
+                    let PumpResponses { client, hello, stats } = *status;
                     let info = read_pump_info(client, host.clone(), &hello, &stats).await?;
                     (info, ClusterId(hello.cluster_id))
                 }
@@ -131,10 +135,15 @@ impl Pumps {
             running.iter().any(|pump| pump.member.id == node.node_id)
                 || unreachable.iter().any(|pump| pump.host == node.host)
         };
-        if let Some(node) = nodes.iter().find(|node| !is_named(node)) {
+        let replicas = running.iter().filter_map(PumpInfo::as_replica).chain(stores.replicas()).count();
+        if replicas > 0 && replicas < running.len() + stores.names().count() {
+            let text = "binlogs of TiDB and changes that were captured from TiKV cannot be read together. Restore the older ones first, then the newer ones with -continue";
+            return Err(Error::InvalidSettings(text.to_owned()));
+        }
+        if let Some(node) = nodes.iter().find(|node| replicas == 0 && !is_named(node)) {
             return Err(Error::PumpNotNamed { pump: node.node_id.clone(), host: node.host.clone() });
         }
-        if let Some(pump) = unreachable.first().filter(|_| !allow_gaps) {
+        if let Some(pump) = unreachable.first().filter(|_| !allow_gaps && replicas == 0) {
             return Err(pump.error());
         }
         Ok(Pumps {
@@ -148,6 +157,7 @@ impl Pumps {
             has_registry,
             connect,
             schema_source: schema_source.map(|schema| Arc::new(schema) as Arc<dyn SchemaSource>),
+            temporary_store: None,
         })
     }
 
@@ -163,16 +173,26 @@ impl Pumps {
 
     /// What each pump and store has.
     pub(crate) fn holdings(&self) -> Vec<Holding> {
-        let running = self.running.iter().map(|pump| Holding {
-            name: format!("pump {}", pump.member.id),
-            range: Range { after: pump.safe_point.max(pump.begins_after), through: pump.watermark },
-            gaps: pump.gaps.clone(),
-        });
-        running.chain(self.stores.holdings()).collect()
+        self.running.iter().map(PumpInfo::holding).chain(self.stores.holdings()).collect()
+    }
+
+    /// The pumps and stores, if they capture from TiKV. Otherwise none.
+    fn replicas(&self) -> Vec<Replica> {
+        self.running.iter().filter_map(PumpInfo::as_replica).chain(self.stores.replicas()).collect()
+    }
+
+    /// Whether the pumps capture from TiKV, so that one of them is enough.
+    pub(crate) fn are_replicas(&self) -> bool {
+        !self.replicas().is_empty()
     }
 
     /// Tells the user which binlogs of `range` may be in none of the pumps and stores.
     pub(super) fn notes(&self, range: Range) -> Vec<String> {
+        if self.are_replicas() {
+            let note =
+                |pump: &UnreachablePump| format!("note: pump {} is not read: {}", pump.host, pump.message);
+            return self.unreachable.iter().map(note).collect();
+        }
         let named = "note: only the pumps that were named are read; if the cluster has others, their binlogs are missing";
         let named = (!self.has_registry && !self.running.is_empty()).then(|| named.to_owned());
         let offline = self.offline.iter().map(|(pump, seen)| {
@@ -228,6 +248,13 @@ impl Pumps {
         // The caller has already accepted the gaps that the pumps reported, so the stream must not fail at
         // them.
         let gaps = self.running.iter().map(|pump| (pump.member.id.clone(), pump.gaps.clone()));
+        let mut gaps = KnownGaps(gaps.collect());
+        if self.are_replicas() {
+            let missing = replicas::missing_ranges(&self.replicas(), range).into_iter();
+            let missing: Vec<Gap> = missing.map(|range| Gap::new(range, "in no pump")).collect();
+            let ids = self.members().into_iter().map(|member| member.id).chain(self.stores.node_ids());
+            gaps = KnownGaps(ids.map(|id| (id, missing.clone())).collect());
+        }
         StreamOptions {
             cluster: self.cluster,
             after: range.after,
@@ -235,7 +262,7 @@ impl Pumps {
             memory_budget: MEMORY_BUDGET,
             unknown_ddl: self.unknown_ddl,
             connect: self.connect.clone(),
-            reader_state: Arc::new(KnownGaps(gaps.collect())),
+            reader_state: Arc::new(gaps),
             schema_source: self.schema_source.clone(),
             spool_dir: Some(self.spool_dir.clone()),
             ..StreamOptions::default()
@@ -249,7 +276,18 @@ impl Pumps {
         filter: TableFilter,
         mut selection: Selection,
     ) -> Result<RangeReader, Error> {
-        if let Some(counting) = &mut selection.counting {
+        let (mut members, mut reads_stores) = (self.members(), true);
+        let has_all = |pump: &&PumpInfo| {
+            let after = if range.after == CommitTs::ZERO { self.begins_after() } else { range.after };
+            pump.as_replica().is_some_and(|replica| replica.has_all(Range { after, ..range }))
+        };
+        if selection.counting.is_some() && self.replicas().len() > 1 {
+            // Every replica would count every change. So let only one count, or else none.
+            match self.running.iter().find(has_all) {
+                Some(pump) => (members, reads_stores) = (vec![pump.member.clone()], false),
+                None => selection.counting = None,
+            }
+        } else if let Some(counting) = &mut selection.counting {
             match find_duplicates(&self.running, &self.stores, range).await? {
                 Some(duplicates) => counting.uncounted = duplicates,
                 None => selection.counting = None,
@@ -265,9 +303,16 @@ impl Pumps {
         if self.running.is_empty() {
             options.schema_source = Some(Arc::new(self.stores.schema_history()?));
         }
-        let mut stream = EventStream::open(options, self.members(), Start::At(range.after), filter);
-        stream.add_feeds(self.stores.open_feeds(range, selection.as_ref()));
+        let mut stream = EventStream::open(options, members, Start::At(range.after), filter);
+        if reads_stores {
+            stream.add_feeds(self.stores.open_feeds(range, selection.as_ref()));
+        }
         Ok(RangeReader::of_pumps(stream, range.after, totals))
+    }
+
+    /// The commit_ts after which the earliest pump or store begins.
+    fn begins_after(&self) -> CommitTs {
+        self.holdings().iter().map(|holding| holding.range.after).min().unwrap_or_default()
     }
 
     /// Starts reading the records of a range, without decoding them into events. Call this inside a Tokio
@@ -281,7 +326,8 @@ impl Pumps {
     /// Returns where a range ends if the user gave no stop: at the highest watermark of the running pumps.
     /// The other pumps reach it soon. If no pump runs, the stores determine the end.
     pub(super) fn newest_watermark(&self) -> CommitTs {
-        let newest = self.running.iter().map(|pump| pump.watermark).max();
+        let of_replicas = self.stores.replicas().map(|replica| replica.holding.range.through);
+        let newest = self.running.iter().map(|pump| pump.watermark).chain(of_replicas).max();
         newest.unwrap_or_else(|| self.stores.lowest_watermark())
     }
 
@@ -293,7 +339,7 @@ impl Pumps {
         through.ts().physical() > now + WATERMARK_TIMEOUT.as_millis() as u64
     }
 
-    /// Waits until the watermarks of all running pumps have reached `through`.
+    /// Waits until the watermarks of all running pumps have reached `through`. Of replicas, only the furthest one counts.
     ///
     /// # Errors
     /// [`Error::EndsAboveWatermark`] if a watermark does not get there in time. Then the range ends in the
@@ -301,7 +347,12 @@ impl Pumps {
     pub(super) async fn wait_for_watermark(&self, through: CommitTs) -> Result<(), Error> {
         let started = Instant::now();
         let is_in_future = self.is_in_future(through);
-        for pump in self.running.iter().filter(|pump| pump.watermark < through) {
+        let mut late: Vec<&PumpInfo> = self.running.iter().filter(|pump| pump.watermark < through).collect();
+        if self.are_replicas() {
+            let furthest = late.into_iter().max_by_key(|pump| pump.watermark);
+            late = Vec::from_iter(furthest.filter(|_| self.newest_watermark() < through));
+        }
+        for pump in late {
             let member = &pump.member;
             // The watermark of an original pump is the time of PD when it was asked. The range ended in the
             // future then.
@@ -339,6 +390,9 @@ impl Pumps {
     /// Finds the binlogs of `range` that are missing in the pumps and stores. Also returns the part of the
     /// range that begins after all purged binlogs.
     pub(super) fn completeness(&self, range: Range) -> CompletenessCheck {
+        if self.are_replicas() {
+            return replicas::completeness(&self.replicas(), range);
+        }
         let is_running = |id: &NodeId| self.running.iter().any(|pump| pump.member.id == *id);
         let (stored, in_stores) = self.stores.completeness(range, is_running);
         let (mut after, mut missing_binlogs) = (stored.after, Vec::new());
@@ -363,112 +417,4 @@ impl Pumps {
 }
 
 #[cfg(test)]
-mod tests {
-    use binlog_types::{Gap, GapReason, SourceGap};
-
-    use super::*;
-    use crate::missing_binlogs::gaps_or_error;
-
-    fn range(after: u64, through: u64) -> Range {
-        Range { after: CommitTs::new(after), through: CommitTs::new(through) }
-    }
-
-    fn source(safe_point: u64, gaps: &[(u64, u64)]) -> Pumps {
-        let gap = |(after, through): &(u64, u64)| Gap {
-            range: range(*after, *through),
-            reason: GapReason::MissingPrewrite,
-        };
-        let pump = |name: &str, safe_point, gaps: &[(u64, u64)]| PumpInfo {
-            member: Member { id: NodeId::new(name).unwrap(), host: "h:1".into() },
-            watermark: CommitTs::new(1000),
-            safe_point: CommitTs::new(safe_point),
-            begins_after: CommitTs::ZERO,
-            gaps: gaps.iter().map(gap).collect(),
-            is_original: false,
-            client: None,
-        };
-        Pumps {
-            cluster: ClusterId(1),
-            running: vec![pump("a", 0, &[]), pump("b", safe_point, gaps)],
-            offline: vec![],
-            unreachable: vec![],
-            unknown_ddl: UnknownDdlPolicy::default(),
-            spool_dir: PathBuf::new(),
-            stores: Stores::default(),
-            has_registry: true,
-            connect: ConnectOptions::default(),
-            schema_source: None,
-        }
-    }
-
-    impl Pumps {
-        fn checked(&self, range: Range, allow_gaps: bool) -> Result<(Range, Vec<SourceGap>), Error> {
-            gaps_or_error(self.completeness(range), allow_gaps)
-        }
-    }
-
-    #[test]
-    fn binlogs_of_pumps_that_are_not_read_are_missing() {
-        let mut pumps = source(0, &[]);
-        pumps.offline = vec![(NodeId::new("gone").unwrap(), Ts::new(50))];
-        let error = pumps.checked(range(49, 100), false).unwrap_err();
-        assert!(matches!(&error, Error::StoreNotGiven { pump, .. } if pump.as_str() == "gone"), "{error}");
-        let (available, gaps) = pumps.checked(range(49, 100), true).unwrap();
-        assert_eq!((available, gaps.len()), (range(49, 100), 1));
-        assert!(pumps.checked(range(50, 100), false).is_ok());
-        // It is not known when the pump went offline, so it may have binlogs of any range.
-        pumps.offline = vec![(NodeId::new("gone").unwrap(), Ts::ZERO)];
-        assert!(matches!(pumps.checked(range(50, 100), false), Err(Error::StoreNotGiven { .. })));
-        pumps.offline.clear();
-        pumps.unreachable = vec![UnreachablePump { host: "h:2".to_owned(), message: "no".to_owned() }];
-        assert!(matches!(pumps.checked(range(50, 100), false), Err(Error::PumpUnreachable { .. })));
-        assert_eq!(pumps.checked(range(50, 100), true).unwrap().1[0].holder, "pump h:2");
-    }
-
-    #[test]
-    fn offline_pumps_are_noted_even_if_no_pump_runs() {
-        let mut pumps = source(0, &[]);
-        pumps.running.clear();
-        pumps.offline = vec![(NodeId::new("gone").unwrap(), Ts::new(50))];
-        assert!(pumps.notes(range(60, 100)).iter().any(|note| note.contains("pump gone is offline")));
-    }
-
-    #[test]
-    fn binlogs_before_the_first_pump_are_missing() {
-        let mut pumps = source(0, &[]);
-        (pumps.running[0].begins_after, pumps.running[1].begins_after) =
-            (CommitTs::new(70), CommitTs::new(60));
-        let error = pumps.checked(range(59, 100), false).unwrap_err();
-        assert!(
-            matches!(error, Error::StartsBeforePumps { begins_after, .. } if begins_after == CommitTs::new(60)),
-            "{error}"
-        );
-        let (available, gaps) = pumps.checked(range(59, 100), true).unwrap();
-        assert_eq!((available, gaps[0].gap.range), (range(59, 100), range(59, 60)));
-        // Pump a began inside the range. It may have replaced a pump that is gone, so a note warns the user.
-        assert!(pumps.checked(range(60, 100), false).is_ok());
-        assert!(pumps.notes(range(60, 100)).iter().any(|note| note.contains("pump a began at")));
-        assert!(pumps.notes(range(70, 100)).is_empty());
-        // A range without a start begins with the first binlog there is, so nothing is missing before it.
-        assert!(pumps.checked(range(0, 100), false).is_ok());
-    }
-
-    #[test]
-    fn a_range_that_crosses_purged_binlogs_is_refused() {
-        let error = source(50, &[]).checked(range(49, 100), false).unwrap_err();
-        assert!(matches!(&error, Error::Purged { holder, .. } if holder == "pump b"), "{error}");
-        assert!(error.to_string().contains("-after-tso=50"), "{error}");
-        assert!(source(50, &[]).checked(range(50, 100), false).is_ok());
-        let (available, gaps) = source(50, &[]).checked(range(10, 100), true).unwrap();
-        assert_eq!((available, gaps.len()), (range(50, 100), 1));
-    }
-
-    #[test]
-    fn gaps_inside_the_range_are_refused() {
-        assert!(matches!(source(0, &[(59, 60)]).checked(range(0, 100), false), Err(Error::Gap(_))));
-        assert!(source(0, &[(59, 60)]).checked(range(60, 100), false).is_ok());
-        assert!(source(0, &[(59, 60)]).checked(range(0, 59), false).is_ok());
-        let (available, gaps) = source(0, &[(59, 60)]).checked(range(0, 100), true).unwrap();
-        assert_eq!((available, gaps.len()), (range(0, 100), 1));
-    }
-}
+mod tests;

@@ -8,16 +8,18 @@ use binlog_cli::ReadLock;
 use binlog_cluster::NodeStatus;
 use binlog_index::{IndexDirectory, Selection, SelectiveScan, possible_duplicates};
 use binlog_proto::store::{ObjectKind, ScanResponse, SchemaObject};
-use binlog_pull::{Error as PullError, Feed, SchemaSource, SchemaStart, unite_schemas};
+use binlog_pull::{Error as PullError, Feed, FeedMember, SchemaSource, SchemaStart, unite_schemas};
 use binlog_storage::Store;
 use binlog_types::{
-    ClusterId, CommitTs, Gap, JobId, KnownPumps, NodeId, REGISTRATION_TS_KEY, Range, SchemaVersion,
-    SourceGap, Ts, local_time,
+    ClusterId, CommitTs, Gap, GapReason, JobId, KnownPumps, NodeId, REGISTRATION_TS_KEY, Range,
+    SchemaVersion, SourceGap, Ts, local_time,
 };
 use futures::future::BoxFuture;
 use prost::Message as _;
 use tokio::sync::mpsc;
 
+use super::replicas::Replica;
+use super::tikv;
 use crate::error::Error;
 use crate::holding::Holding;
 use crate::missing_binlogs::{CompletenessCheck, MissingBinlogs, find_gap, find_purged, find_unread_pump};
@@ -62,6 +64,9 @@ impl StoreDir {
     }
 
     fn name(&self) -> String {
+        if self.store.node_id().as_str() == tikv::NODE_NAME {
+            return "TiKV".to_owned();
+        }
         format!("store {} of pump {}", self.path.display(), self.store.node_id())
     }
 
@@ -71,6 +76,16 @@ impl StoreDir {
 
     fn store_error(&self, source: binlog_storage::Error) -> Error {
         Error::StoreFailed { path: self.path.clone(), source: Box::new(source) }
+    }
+
+    /// If the store has captured records: all ranges of which it lacks records.
+    fn replica_gaps(&self) -> Option<Vec<Gap>> {
+        let store = &self.store;
+        let before =
+            Range { after: CommitTs::ZERO, through: store.captured_after()?.max(store.safe_point()) };
+        let later = Range { after: store.watermark(), through: CommitTs::MAX };
+        let outside = [before, later].map(|range| Gap { range, reason: GapReason::NotCaptured });
+        Some(store.gaps().into_iter().chain(outside).collect())
     }
 
     /// Starts a thread that reads the records of `range` that `selection` needs. `None`: all.
@@ -93,7 +108,10 @@ impl StoreDir {
         out: &mpsc::Sender<Result<ScanResponse, PullError>>,
     ) -> Result<(), PullError> {
         let through = range.through.min(self.store.watermark());
-        let stored = Range { after: range.after.min(through), through };
+        // Another replica may have the purged records.
+        let kept_after = self.store.captured_after().map_or(CommitTs::ZERO, |_| self.store.safe_point());
+        let (after, through) = (range.after.min(through).max(kept_after), through.max(kept_after));
+        let stored = Range { after, through };
         let mut after = stored.after;
         let scan = SelectiveScan::new(&self.store, &self.index(), false, selection, stored);
         let mut scan = scan.map_err(|error| self.pull_error(after, &error))?;
@@ -228,6 +246,22 @@ impl Stores {
         })
     }
 
+    /// The stores with captured records.
+    pub(super) fn replicas(&self) -> impl Iterator<Item = Replica> {
+        let captured =
+            self.dirs.iter().zip(self.holdings()).filter(|(dir, _)| dir.store.captured_after().is_some());
+        captured.map(|(dir, holding)| Replica {
+            holding,
+            safe_point: dir.store.safe_point(),
+            is_running: false,
+        })
+    }
+
+    /// The names of the stores' pumps.
+    pub(super) fn node_ids(&self) -> impl Iterator<Item = NodeId> {
+        self.dirs.iter().map(|dir| dir.store.node_id())
+    }
+
     /// Returns the commit_ts up to which all stores are complete.
     pub(super) fn lowest_watermark(&self) -> CommitTs {
         self.dirs.iter().map(|dir| dir.store.watermark()).min().unwrap_or_default()
@@ -288,8 +322,13 @@ impl Stores {
     }
 
     /// Starts a thread for each store that reads the records of `range` that `selection` needs. `None`: all.
-    pub(super) fn open_feeds(&self, range: Range, selection: Option<&Arc<Selection>>) -> Vec<(NodeId, Feed)> {
-        self.dirs.iter().map(|dir| (dir.store.node_id(), dir.open_feed(range, selection.cloned()))).collect()
+    pub(super) fn open_feeds(&self, range: Range, selection: Option<&Arc<Selection>>) -> Vec<FeedMember> {
+        let open = |dir: &StoreDir| FeedMember {
+            id: dir.store.node_id(),
+            feed: dir.open_feed(range, selection.cloned()),
+            replica_gaps: dir.replica_gaps(),
+        };
+        self.dirs.iter().map(open).collect()
     }
 
     /// The schema history of all stores together.
@@ -334,9 +373,12 @@ impl SchemaSource for StoredSchema {
     }
 }
 
-/// The TSO after which the pump of a store received its first binlog: the time when it was registered. If the pump was registered again
-/// later, the store has older records. Then the first of them counts.
+/// The TSO after which the pump of a store received its first binlog: the time when it was registered. If the pump registered again
+/// and the store holds older records, returns the TSO just before its oldest record.
 fn begins_after(store: &Store) -> Result<CommitTs, binlog_storage::Error> {
+    if let Some(after) = store.captured_after() {
+        return Ok(after);
+    }
     let Some(registered) = store.get_meta(REGISTRATION_TS_KEY)? else { return Ok(CommitTs::ZERO) };
     let Ok(registered) = registered.as_ref().try_into().map(u64::from_be_bytes) else {
         return Ok(CommitTs::ZERO);

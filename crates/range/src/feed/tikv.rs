@@ -1,0 +1,124 @@
+//! Reads a range from TiKV itself, without any pump. The changes go into a temporary store, which is then read like
+//! that of a stopped pump.
+
+use std::path::Path;
+use std::pin::pin;
+use std::time::Duration;
+
+use binlog_capture::{BatchWriter, Capture, MemoryLimit, check_stores, ranges_of_tables};
+use binlog_cluster::PdClient;
+use binlog_storage::{Options, Store};
+use binlog_types::{CommitTs, NodeId, Range, SystemClock, local_time};
+use tempfile::TempDir;
+use tokio::runtime::Handle;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::error::Error;
+use crate::settings::RangeSettings;
+
+/// The name of the temporary store's pump.
+pub(super) const NODE_NAME: &str = "reparo-from-tikv";
+const SERVICE: &str = "reparo-tikv";
+/// How long TiKV keeps its old versions after the last renewal. The next command usually needs them, too.
+const KEEP_FOR: Duration = Duration::from_secs(1800);
+const RENEW_INTERVAL: Duration = Duration::from_secs(60);
+/// How often to tell the user how far the capture is.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Captures the selected tables from the start of the range until now. Returns the directory of the store.
+///
+/// It does not stop at the end of the range, because an undo needs all later changes, too.
+pub(super) async fn capture_range(settings: &RangeSettings) -> Result<TempDir, Error> {
+    let pd = settings.cluster.pd().await?;
+    // Do this first: TiKV's GC may run at any moment.
+    let oldest = CommitTs::from(pd.keep_old_versions(SERVICE, KEEP_FOR).await?);
+    check_stores(&pd).await.map_err(capture_error)?;
+    let minutes = KEEP_FOR.as_secs() / 60;
+    match oldest {
+        CommitTs::ZERO => {
+            tracing::info!("TiKV still has all changes, and keeps them for at least {minutes} minutes")
+        }
+        _ => tracing::info!(
+            "TiKV has the changes after {}, and keeps them for at least {minutes} minutes",
+            local_time(oldest.ts())
+        ),
+    }
+    let after = settings.bounds.after;
+    if after > CommitTs::ZERO && after < oldest && !settings.allow_gaps {
+        return Err(Error::StartsBeforeTikv { after, oldest });
+    }
+    let through = CommitTs::from(pd.ts().await?);
+    let range = Range { after: after.max(oldest).max(CommitTs::new(1)).min(through), through };
+    let directory = tempfile::tempdir_in(&settings.spool_dir).map_err(|source| {
+        capture_error(binlog_capture::Error::TemporaryFile { directory: settings.spool_dir.clone(), source })
+    })?;
+    let (runtime, settings, path) = (Handle::current(), settings.clone(), directory.path().to_owned());
+    // The capture blocks its thread.
+    let captured = tokio::task::spawn_blocking(move || {
+        runtime.block_on(async {
+            tokio::select! {
+                captured = Box::pin(fill_store(&pd, &settings, range, &path)) => captured.map_err(capture_error)?,
+                error = keep_versions(&pd, range.after) => return Err(error),
+            }
+            check_versions(&pd, range.after).await
+        })
+    });
+    captured.await.unwrap_or(Err(Error::ReaderPanicked { position: range.after }))?;
+    Ok(directory)
+}
+
+async fn fill_store(
+    pd: &PdClient,
+    settings: &RangeSettings,
+    range: Range,
+    path: &Path,
+) -> Result<(), binlog_capture::Error> {
+    let limit = MemoryLimit::new(settings.spool_dir.clone());
+    let snapshot = Capture::read_schema(pd, range.after).await?;
+    let mut finding =
+        pin!(ranges_of_tables(pd.clone(), &snapshot, range.through, settings.tables.clone(), limit.clone()));
+    let ranges = loop {
+        match timeout(PROGRESS_INTERVAL, &mut finding).await {
+            Ok(ranges) => break ranges?,
+            Err(_) => tracing::info!("still reading the changes of the schema from TiKV"),
+        }
+    };
+    let node = NodeId::new(NODE_NAME).expect("a constant that is a valid id");
+    let open = || Store::open(path, Options::new(pd.cluster_id(), node.clone(), SystemClock::handle()));
+    open()?.switch_to_capture(range.after)?;
+    let store = open()?;
+    let mut writer = BatchWriter::begin(store.clone(), &snapshot)?;
+    let mut capture = Capture::new(pd.clone(), &snapshot, ranges, limit)?;
+    let mut reported_at = Instant::now();
+    while writer.complete_through() < range.through {
+        if let Ok(batch) = timeout(PROGRESS_INTERVAL, capture.next()).await {
+            writer.write(batch?)?;
+        }
+        if reported_at.elapsed() >= PROGRESS_INTERVAL {
+            reported_at = Instant::now();
+            let position = local_time(writer.complete_through().ts());
+            tracing::info!("read from TiKV up to {position}; waiting for {}", capture.waits_for());
+        }
+    }
+    Ok(store.close()?)
+}
+
+/// Renews the safe point again and again. Returns only if that fails.
+async fn keep_versions(pd: &PdClient, after: CommitTs) -> Error {
+    loop {
+        sleep(RENEW_INTERVAL).await;
+        if let Err(error) = check_versions(pd, after).await {
+            return error;
+        }
+    }
+}
+
+/// Renews the safe point, and checks that TiKV still has the versions above `after`.
+async fn check_versions(pd: &PdClient, after: CommitTs) -> Result<(), Error> {
+    let oldest = CommitTs::from(pd.keep_old_versions(SERVICE, KEEP_FOR).await?);
+    if oldest > after { Err(Error::StartsBeforeTikv { after, oldest }) } else { Ok(()) }
+}
+
+fn capture_error(error: binlog_capture::Error) -> Error {
+    Error::CaptureFailed(Box::new(error))
+}
