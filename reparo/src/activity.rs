@@ -257,10 +257,9 @@ impl Activity {
                 None => write!(f, "No rows were deleted."),
             };
         }
-        write!(
-            f,
-            "To bring rows back, run one of these (if you have a full backup, restore with -full-backup DIR -into mysql://…):"
-        )?;
+        let can_restore = !self.source_flags.is_tikv;
+        let with_backup = " (if you have a full backup, restore with -full-backup DIR -into mysql://…)";
+        write!(f, "To bring rows back, run one of these{}:", if can_restore { with_backup } else { "" })?;
         if let Some(TransactionSummary { commit_ts, rows, tables, .. }) = &self.largest_delete {
             let (time, tables) = (local_time(commit_ts.ts()), tables.join(", "));
             if let Some(undo) = advice::undo(&self.source_flags, commit_ts) {
@@ -270,13 +269,21 @@ impl Activity {
                 )?;
                 write!(f, "\n    {undo}")?;
             }
-            write!(f, "\n  restore the state before {rows} rows of {tables} were deleted ({time}):")?;
-            write!(f, "\n    {}", advice::restore(&self.source_flags, *commit_ts, ""))?;
+            if can_restore {
+                write!(f, "\n  restore the state before {rows} rows of {tables} were deleted ({time}):")?;
+                write!(f, "\n    {}", advice::restore(&self.source_flags, *commit_ts, ""))?;
+            }
         }
         if let Some(DestructiveDdl { commit_ts, statement }) = self.destructive_ddls.first() {
             let statement: String = statement.chars().take(MAX_STATEMENT_CHARS).collect();
-            write!(f, "\n  restore the state before {statement} ({}):", local_time(commit_ts.ts()))?;
-            write!(f, "\n    {}", advice::restore(&self.source_flags, *commit_ts, ""))?;
+            let time = local_time(commit_ts.ts());
+            if can_restore {
+                write!(f, "\n  restore the state before {statement} ({time}):")?;
+                write!(f, "\n    {}", advice::restore(&self.source_flags, *commit_ts, ""))?;
+            } else {
+                write!(f, "\n  show the FLASHBACK statement for {statement} ({time}):")?;
+                write!(f, "\n    reparo undo {} -txn {commit_ts}", self.source_flags)?;
+            }
         }
         Ok(())
     }

@@ -13,6 +13,8 @@ pub(crate) struct SourceFlags {
     text: String,
     /// Whether the source is binlog files of the original drainer.
     is_files: bool,
+    /// Whether the source is TiKV. Its history is too short to rebuild a table from it.
+    pub(crate) is_tikv: bool,
 }
 
 impl fmt::Display for SourceFlags {
@@ -30,6 +32,10 @@ impl SourceFlags {
             |url: &String| url.split_once("://").map_or(url.as_str(), |(_, host)| host).to_owned();
         let mut flags: Vec<(&str, String)> = Vec::new();
         match &range.source {
+            Source::Tikv => {
+                let hosts: Vec<String> = cluster.pd_urls.iter().map(without_scheme).collect();
+                flags.push(("from", format!("tikv://{}", hosts.join(","))));
+            }
             Source::Files { dir, .. } => flags.push(("from", path_text(dir))),
             Source::Pumps { running: RunningPumps::Addresses(hosts), stores } => {
                 // `-from` cannot name single pumps, and cannot be combined with the flags that do.
@@ -58,7 +64,11 @@ impl SourceFlags {
         }
         let given = flags.into_iter().filter(|(_, value)| !value.is_empty());
         let words: Vec<String> = given.map(|(name, value)| format!("-{name} {}", quoted(&value))).collect();
-        SourceFlags { text: words.join(" "), is_files: range.source.is_files() }
+        SourceFlags {
+            text: words.join(" "),
+            is_files: range.source.is_files(),
+            is_tikv: matches!(range.source, Source::Tikv),
+        }
     }
 }
 

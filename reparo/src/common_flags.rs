@@ -9,7 +9,7 @@ use toml::{Table, Value};
 
 use crate::error::Error;
 use crate::flag_values::{MYSQL_PORT, invalid, time_zone};
-use crate::flags::REGISTRY;
+use crate::flags::{REGISTRY, TIKV};
 
 /// Each common flag, with the older keys that it replaces.
 const REPLACED_SETTINGS: [(&str, &[&str]); 6] = [
@@ -103,7 +103,7 @@ fn translate_sources(settings: &mut Table) -> Result<(), Error> {
         return invalid("-from: binlog files of a drainer cannot be combined with other sources");
     }
     if has_registry {
-        settings.insert("from-pump".to_owned(), REGISTRY.into());
+        settings.insert("from-pump".to_owned(), if sources.reads_tikv { TIKV } else { REGISTRY }.into());
     }
     let text = |path: PathBuf| Value::from(path.display().to_string());
     for (key, dir) in [("cluster-dir", sources.clusters.pop()), ("data-dir", sources.binlog_files.pop())] {

@@ -15,7 +15,7 @@ use toml::Value;
 
 use crate::condition::Condition;
 use crate::error::Error;
-use crate::flags::REGISTRY;
+use crate::flags::{REGISTRY, TIKV};
 use crate::net_changes::MemoryLimits;
 use crate::restore::settings::DestinationSettings;
 use crate::text::Format;
@@ -150,6 +150,7 @@ impl RangeFlags {
                 );
             }
             _ if !has_pumps => RunningPumps::None,
+            TIKV => return Ok(Source::Tikv),
             REGISTRY | "true" if self.pd_urls.is_empty() && self.cluster_dir.as_os_str().is_empty() => {
                 return invalid(
                     "-from-pump needs -pd-urls or -cluster-dir to find the pumps, or their addresses (-from-pump=HOST:PORT,…)",

@@ -8,7 +8,8 @@ pub(crate) const SOURCE: Group = Group::new(
         Flag::list(
             "from",
             "WHERE",
-            "pd://HOST:PORT: all pumps that are registered in this PD. A directory: the data of a stopped pump, an embedded cluster, or the binlog files of an \
+            "pd://HOST:PORT: all pumps that are registered in this PD. tikv://HOST:PORT, also with the address of PD: the last minutes from TiKV itself, \
+             without any pump. A directory: the data of a stopped pump, an embedded cluster, or the binlog files of an \
              original drainer. Repeat it to add the data of a dead pump to those that run.",
         )
         .repeatable(),
@@ -324,3 +325,5 @@ pub(crate) const COMPATIBILITY: Group = Group::compatibility(&[Flag::switch(
 
 /// The implied value of a bare `-from-pump`: read from all pumps in the registry.
 pub(crate) const REGISTRY: &str = "registry";
+/// The value of `from-pump` that `-from tikv://…` is translated to.
+pub(crate) const TIKV: &str = "tikv://";

@@ -139,6 +139,10 @@ impl SourceFlags {
             named.binlog_files.is_empty(),
             "this command does not read the binlog files of a drainer: use `reparo look -from DIR`"
         );
+        ensure!(
+            !named.reads_tikv,
+            "this command does not read from TiKV: use `reparo look -from tikv://HOST:PORT`"
+        );
         self.from = named.pumps;
         self.pd_urls.extend(named.pd.iter().map(|address| format!("http://{address}")));
         self.store.extend(named.stores);

@@ -47,6 +47,7 @@ pub fn run_on_stores(stores: &[PathBuf]) -> anyhow::Result<()> {
 /// Describes a store with the messages that a running pump would send.
 fn describe(store: &Store) -> (HelloResponse, StatsResponse) {
     let hello = HelloResponse {
+        captured_after: store.captured_after().map(|after| after.raw()),
         cluster_id: store.cluster_id().0,
         node_id: store.node_id().to_string(),
         store_uuid: store.uuid().0.to_vec().into(),

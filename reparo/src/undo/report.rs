@@ -218,6 +218,9 @@ impl fmt::Display for UndoReport {
             write!(f, "CANNOT UNDO: {table} {cause} at {time}: its rows are in no binlog. ")?;
             let table_flag = format!(" -table {}", advice::quoted(table));
             match self.restore_before {
+                _ if self.source_flags.is_tikv => {
+                    writeln!(f, "Use TiDB's FLASHBACK, before TiKV deletes them")?
+                }
                 Some(moment) => {
                     writeln!(f, "Restore it: {}", advice::restore(&self.source_flags, moment, &table_flag))?
                 }
