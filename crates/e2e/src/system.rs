@@ -20,6 +20,8 @@ pub struct System {
     pub cluster: FakeCluster,
     /// Additional lines for the `[syncer]` section of the drainer's configuration.
     pub syncer: String,
+    /// The pumps capture from TiKV.
+    captures: bool,
     folder: TempDir,
     pumps: Vec<Pump>,
     drainer: Option<Process>,
@@ -45,9 +47,27 @@ impl System {
     /// # Errors
     /// When a program does not start.
     pub fn start_in(cluster: FakeCluster, pumps: usize) -> anyhow::Result<Self> {
+        Self::with_pumps(cluster, pumps, false)
+    }
+
+    /// Starts `pumps` pumps that capture the change feed of `cluster`.
+    ///
+    /// # Errors
+    /// When a program does not start.
+    pub fn capturing(cluster: FakeCluster, pumps: usize) -> anyhow::Result<Self> {
+        Self::with_pumps(cluster, pumps, true)
+    }
+
+    fn with_pumps(cluster: FakeCluster, pumps: usize, captures: bool) -> anyhow::Result<Self> {
         let pumps = (0..pumps).map(|_| Pump { port: free_port(), process: None }).collect();
-        let mut system =
-            System { cluster, syncer: String::new(), folder: tempfile::tempdir()?, pumps, drainer: None };
+        let mut system = System {
+            cluster,
+            syncer: String::new(),
+            captures,
+            folder: tempfile::tempdir()?,
+            pumps,
+            drainer: None,
+        };
         for i in 0..system.pumps.len() {
             system.start_pump(i)?;
         }
@@ -81,11 +101,25 @@ impl System {
             format!("-data-dir={}", self.pump_dir(i).display()),
             format!("-node-id=pump{i}"),
             "-fake-binlog-interval=1".to_owned(),
+            format!("-capture={}", self.captures),
         ];
         let mut process = Process::start(program("pump"), args)?;
         process.wait_for_port(port, START_TIMEOUT)?;
+        if self.captures {
+            // Until then, the pump may not have chosen where it begins.
+            process.wait_for_output("pump is online", START_TIMEOUT)?;
+        }
         self.pumps[i].process = Some(process);
         Ok(())
+    }
+
+    /// Waits until pump `i` has logged `text`.
+    ///
+    /// # Errors
+    /// When the pump ends, or takes too long.
+    pub fn wait_for_pump_output(&mut self, i: usize, text: &str) -> anyhow::Result<()> {
+        let process = self.pumps.get_mut(i).and_then(|p| p.process.as_mut()).context("no such pump")?;
+        process.wait_for_output(text, START_TIMEOUT)
     }
 
     /// Kills pump `i`, like a crash.

@@ -116,11 +116,11 @@ const LEFT_OUT: [(&str, &str, &str); 1] = [(
 )];
 
 /// MariaDB prints some numbers in another way than TiDB, so compares them as numbers.
-fn shown_by_mariadb() -> Comparison {
+pub(crate) fn shown_by_mariadb() -> Comparison {
     Comparison::with_mariadb().numeric("types", "floats", "d").numeric("types_v1", "floats", "d")
 }
 
-fn compared(expected: DatabaseContents) -> DatabaseContents {
+pub(crate) fn compared(expected: DatabaseContents) -> DatabaseContents {
     LEFT_OUT.iter().fold(expected, |expected, (schema, table, _)| expected.without(schema, table))
 }
 

@@ -7,6 +7,8 @@ mod action_log;
 mod backup;
 mod binlog_files;
 mod captures;
+mod change_feed;
+mod change_feed_safety;
 mod chaos;
 mod common_flags;
 mod crashes;

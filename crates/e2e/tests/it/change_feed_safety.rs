@@ -1,0 +1,128 @@
+//! What a pump that captures does about TiKV's GC and about wrong use, and how reparo reads TiKV without a pump.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use binlog_e2e::{System, program};
+use binlog_proto::binlog::pump_client::PumpClient;
+use binlog_proto::binlog::{Binlog, WriteBinlogReq};
+use binlog_testkit::{FakeCluster, Mariadb, Process, assert_same, wait_until};
+use binlog_types::Ts;
+use prost::Message as _;
+
+use crate::captures::shown_by_mariadb;
+use crate::change_feed::{LIMIT, assert_restored, capturing, contents, point};
+use crate::support::{dump, output_of, schemas};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pump_that_gc_has_passed_names_its_gap_and_a_replica_fills_it() {
+    let mut system = capturing("seed", 2);
+    assert_eq!(system.cluster.service_safe_points().len(), 2);
+    let (backup, before_drop) = (point("seed", "full_backup"), point("seed", "before_drop"));
+    system.kill_pump(0);
+    system.cluster.play_until(before_drop);
+    assert_restored(&system, "seed", "before_delete").await;
+    system.cluster.expire_service_safe_points();
+    system.cluster.set_gc_safe_point(backup);
+    system.start_pump(0).unwrap();
+    system.cluster.play_until(Ts::MAX);
+    assert_restored(&system, "seed", "end").await;
+
+    system.kill_pump(1);
+    let stop = format!("-stop-tso={before_drop}");
+    let refused =
+        output_of(system.reparo(None, &[stop, "-dest-type=print".to_owned()]).unwrap()).unwrap_err();
+    assert!(refused.contains(&backup.to_string()), "{refused}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pump_that_goes_offline_lets_gc_continue() {
+    let mut system = capturing("seed", 1);
+    system.cluster.play_until(point("seed", "full_backup"));
+    system.take_pump_offline(0).unwrap();
+    assert!(wait_until(LIMIT, || system.cluster.service_safe_points().is_empty()));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn changes_never_come_from_both_tidb_and_tikv() {
+    let mut system = capturing("seed", 1);
+    let mut client = PumpClient::connect(format!("http://{}", system.hosts()[0])).await.unwrap();
+    let prewrite = Binlog { start_ts: system.cluster.now().raw() as i64, ..Binlog::default() };
+    let request = WriteBinlogReq {
+        cluster_id: system.cluster.cluster_id().0,
+        payload: prewrite.encode_to_vec().into(),
+    };
+    let answer = format!("{:?}", client.write_binlog(request).await);
+    assert!(answer.contains("captures"), "{answer}");
+
+    system.kill_pump(0);
+    let folder = tempfile::tempdir().unwrap();
+    let same_directory = refusal(&system.cluster, &system.pump_dir(0), "-node-id=pump0");
+    assert!(same_directory.contains("add -capture"), "{same_directory}");
+    let same_cluster = refusal(&system.cluster, folder.path(), "-node-id=other");
+    assert!(same_cluster.contains("pump pump0 captures from TiKV"), "{same_cluster}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pump_refuses_to_capture_beside_binlogs() {
+    let (mut system, folder) =
+        (System::start_in(FakeCluster::with_one_region().unwrap(), 1).unwrap(), tempfile::tempdir().unwrap());
+    system.wait_for_pump_output(0, "pump is online").unwrap();
+    let beside_pump = refusal(&system.cluster, folder.path(), "-capture");
+    assert!(beside_pump.contains("pump pump0 receives binlogs from TiDB"), "{beside_pump}");
+
+    system.take_pump_offline(0).unwrap();
+    let tidb = r#"{"ip":"10.0.0.5","listening_port":4000,"binlog_status":"On"}"#;
+    let mut etcd = etcd_client::Client::connect([system.cluster.url()], None).await.unwrap();
+    etcd.put("/tidb/server/info/1", tidb, None).await.unwrap();
+    let beside_tidb = refusal(&system.cluster, folder.path(), "-capture");
+    assert!(beside_tidb.contains("TiDB still sends binlogs (10.0.0.5:4000)"), "{beside_tidb}");
+}
+
+/// Starts a pump that must fail. Returns its output.
+fn refusal(cluster: &FakeCluster, data_dir: &Path, flag: &str) -> String {
+    let (pd, data_dir) = (format!("-pd-urls={}", cluster.url()), format!("-data-dir={}", data_dir.display()));
+    let mut pump = Process::start(program("pump"), ["-addr=127.0.0.1:0", &pd, &data_dir, flag]).unwrap();
+    assert!(!pump.wait(Duration::from_secs(30)).unwrap().success());
+    pump.output()
+}
+
+/// Runs a reparo command on TiKV's old versions.
+fn from_tikv(cluster: &FakeCluster, word: &str, args: &[String]) -> Result<(String, String), String> {
+    let source = cluster.url().replace("http://", "tikv://");
+    output_of(Command::new(program("reparo")).args([word, "-from", &source]).args(args).output().unwrap())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_delete_is_undone_without_a_pump() {
+    let (before, after) = (point("seed", "before_delete"), point("seed", "before_drop"));
+    // The pump only makes the database that the undo is for.
+    let (mut system, server) = (capturing("seed", 1), Mariadb::start().unwrap());
+    system.cluster.play_until(after);
+    system.restore(&server, after.raw()).unwrap();
+    system.take_pump_offline(0).unwrap();
+
+    let table = "-table=full_backup_point_recover_1.jan_test_1".to_owned();
+    let (looked, _) = from_tikv(&system.cluster, "look", &[table]).unwrap();
+    assert!(looked.contains("DELETE") && !looked.contains("recover_2"), "{looked}");
+
+    let range = [format!("-after-tso={before}"), format!("-stop-tso={after}"), format!("-seen-tso={after}")];
+    let (sql, _) = from_tikv(&system.cluster, "undo", &range).unwrap();
+    server.sql(&sql).unwrap();
+    let undone = dump(&server, &schemas("change-feed/seed"));
+    assert_same(&contents("seed", "before_delete"), &undone, &shown_by_mariadb());
+
+    system.cluster.play_until(Ts::MAX);
+    let (activity, _) = from_tikv(&system.cluster, "activity", &[]).unwrap();
+    assert!(!activity.contains("reparo restore"), "{activity}");
+    let drop_ts = activity.lines().last().and_then(|command| command.rsplit(' ').next()).unwrap();
+    let dropped = from_tikv(&system.cluster, "undo", &[format!("-txn={drop_ts}")]).unwrap_err();
+    assert!(dropped.contains("FLASHBACK DATABASE `full_backup_point_recover_1`"), "{dropped}");
+    assert!(!dropped.contains("reparo restore"), "{dropped}");
+
+    system.cluster.expire_service_safe_points();
+    system.cluster.set_gc_safe_point(after);
+    let too_old = from_tikv(&system.cluster, "undo", &range).unwrap_err();
+    assert!(too_old.contains("TiKV only has the changes after"), "{too_old}");
+}
