@@ -1,5 +1,6 @@
 //! Child processes that the grpc benchmarks measure: a pump, and the bare server.
 
+use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{BufRead as _, BufReader};
 use std::net::TcpListener;
@@ -29,7 +30,7 @@ impl Drop for Server {
     }
 }
 
-/// A pump of an embedded cluster.
+/// A pump.
 #[derive(Debug)]
 pub(crate) struct Pump {
     server: Server,
@@ -38,16 +39,25 @@ pub(crate) struct Pump {
 }
 
 impl Pump {
-    /// Starts `program` with its data in `dir`, and waits until it serves.
+    /// Starts `program` in an embedded cluster, with its data in `dir`. Waits until it serves.
     pub(crate) fn start(program: &Path, dir: &Path) -> anyhow::Result<Self> {
+        Self::start_with(program, dir, &["-cluster-dir".as_ref(), dir.join("cluster").as_ref()])
+    }
+
+    /// Like [`Self::start`], for a pump that captures from the cluster of this PD.
+    pub(crate) fn start_capturing(program: &Path, dir: &Path, pd_url: &str) -> anyhow::Result<Self> {
+        Self::start_with(program, dir, &["-capture", "-pd-urls", pd_url].map(OsStr::new))
+    }
+
+    fn start_with(program: &Path, dir: &Path, cluster_flags: &[&OsStr]) -> anyhow::Result<Self> {
         // Dropping the listener frees the port for the pump. Another process is unlikely to take it in between.
         let addr = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
         let log = dir.join("pump.log");
         let file = File::create(&log)?;
         let mut server = Server(
             Command::new(program)
-                .args(["-addr", &addr, "-node-id", "bench", "-L", "warn", "-cluster-dir"])
-                .arg(dir.join("cluster"))
+                .args(["-addr", &addr, "-node-id", "bench", "-L", "warn"])
+                .args(cluster_flags)
                 .arg("-data-dir")
                 .arg(dir.join("data"))
                 .stdin(Stdio::null())

@@ -3,6 +3,7 @@
 
 mod bare;
 mod benchmarks;
+mod change_feed;
 mod child;
 mod drain;
 mod fill;

@@ -61,7 +61,7 @@ pub(crate) struct Options {
     /// Process id of that pump. The benchmarks then report its CPU, written bytes and memory, not those of the client.
     #[arg(long)]
     pub(crate) pid: Option<u32>,
-    /// Start this pump program for the grpc benchmarks, with its data in --db. Replaces --addr, --cluster-id and --pid.
+    /// Start this pump program for the grpc and capture benchmarks, with its data in --db. Replaces --addr, --cluster-id and --pid.
     #[arg(long, value_name = "PROGRAM")]
     pub(crate) pump: Option<PathBuf>,
     /// Print one JSON object for each benchmark, with figures for each second.

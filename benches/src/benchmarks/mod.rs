@@ -1,5 +1,6 @@
 //! All benchmarks, and the table of their names.
 
+mod capture;
 mod decode;
 mod drain;
 mod fillbatch;
@@ -76,6 +77,10 @@ const BENCHMARKS: &[Benchmark] = &[
         about: "read by PullBinlogs what grpcwrite wrote, or the first --num transactions of the pump" },
     Benchmark { name: "grpcscan", run: grpcscan::run, baseline: None,
         about: "like grpcpull, but by Store.Scan, which only our pumps have" },
+    Benchmark { name: "capture", run: capture::run, baseline: None,
+        about: "a pump captures --num transactions of 10 updates from a local change feed; so does a client that only receives them" },
+    Benchmark { name: "capture-large", run: capture::large, baseline: None,
+        about: "a pump captures one transaction with ten times --num rows of --value-size bytes; shows its memory" },
     Benchmark { name: "decode", run: decode::run, baseline: None,
         about: "decode the rows of --num transactions of 30 rows, on one thread, in memory" },
     Benchmark { name: "drain-mysql", run: drain::mysql, baseline: None,

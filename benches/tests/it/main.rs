@@ -79,6 +79,17 @@ fn grpc_benchmarks_measure_a_pump_and_a_bare_server() {
 }
 
 #[test]
+fn a_pump_captures_a_large_transaction_with_little_memory() {
+    let _alone = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
+    let dir = tempfile::tempdir().unwrap();
+    let small = run(dir.path(), &["--benchmarks=capture", "--num=1000"]);
+    assert!(figure(&small[0], "speed/receiver") > 0.0, "{}", small[0]);
+    let large = run(dir.path(), &["--benchmarks=capture-large", "--num=100000", "--value-size=1000"]);
+    assert!(figure(&large[0], "payload_bytes") > 1e9, "{}", large[0]);
+    assert!(figure(&large[0], "peak_memory_mb") < 512.0, "{}", large[0]);
+}
+
+#[test]
 fn a_restore_by_net_changes_equals_a_replay() {
     let _alone = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let dir = tempfile::tempdir().unwrap();
