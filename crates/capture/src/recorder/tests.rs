@@ -172,3 +172,26 @@ fn a_table_keeps_its_old_id_until_the_job_is_done() {
     let insert = |id| vec![code(11, id, None, Some(id))];
     assert_eq!(events(vec![new_id, insert(1), done, insert(2)]), ["I", "ddl", "I"]);
 }
+
+#[test]
+fn partitions_are_truncated_before_their_first_new_rows() {
+    let job_row = |state: u8, schema_state: u8| {
+        let job = format!(
+            r#"{{"id":90,"type":23,"schema_id":2,"table_id":10,"state":{state},"schema_state":{schema_state},"query":"ALTER …","binlog":{{"SchemaVersion":0}}}}"#
+        );
+        Some(stored(&[(5, Datum::Bytes(job.into()))]))
+    };
+    let job_step = |version, old, new| {
+        [step(version, &table(10)), vec![(row_key(JOB_TABLE_ID, 90), Images { old, new })]].concat()
+    };
+    let transactions = vec![
+        job_step(2, job_row(1, 5), job_row(1, 2)),
+        vec![code(10, 1, Some(1), None)],
+        job_step(3, job_row(1, 2), job_row(1, 1)),
+        vec![code(10, 2, None, Some(2))],
+        job_step(4, job_row(1, 1), job_row(1, 4)),
+        job_step(5, job_row(1, 4), job_row(4, 0)),
+        vec![code(10, 3, None, Some(3))],
+    ];
+    assert_eq!(events(transactions), ["D", "ddl", "I", "I"]);
+}

@@ -75,8 +75,21 @@ impl Schema {
         for table in lost_unique_index.into_iter().filter(|_| ended_jobs.is_empty()) {
             update.objects.push(meta::enforced_indexes_object(&stamped(table, self.version.0))?);
         }
-        for job in ended_jobs {
+        for mut job in ended_jobs {
             self.tables.end_ddl(job.table_id);
+            // Readers must truncate before they get the first rows of the new partitions.
+            if job.has_truncated_partitions() {
+                let table = written
+                    .iter()
+                    .find(|object| (object.kind(), object.id) == (ObjectKind::Table, job.table_id));
+                let no_table = || {
+                    CatalogError::Schema(format!(
+                        "DDL job {} truncates partitions, but writes no table",
+                        job.id
+                    ))
+                };
+                job = job.completed(self.version, &table.ok_or_else(no_table)?.json)?;
+            }
             if !job.is_done() {
                 continue;
             }

@@ -1,10 +1,11 @@
 //! Reads running DDL jobs. TiDB keeps them in the table `mysql.tidb_ddl_job`, and rewrites a job's row at each step.
 
-use binlog_types::CommitTs;
+use binlog_types::{CommitTs, SchemaVersion};
 use bytes::Bytes;
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
+use super::job_type;
 use super::parse::canonical_json;
 use crate::Error;
 use crate::row::stored_bytes;
@@ -13,6 +14,9 @@ use crate::row::stored_bytes;
 pub const JOB_TABLE_ID: i64 = (1 << 48) - 2;
 /// The id of its column `job_meta`.
 const JOB_COLUMN_ID: i64 = 5;
+/// Values of [`JobStep::schema_state`].
+const DELETE_ONLY: i32 = 1;
+const DELETE_REORGANIZATION: i32 = 4;
 
 /// A DDL job after one of its steps.
 #[derive(Clone, Debug, Deserialize)]
@@ -31,6 +35,8 @@ pub struct JobStep {
     /// Whether the job never had a row. TiDB 8.0 to 8.2 write a fast CREATE TABLE only into the history.
     #[serde(default)]
     pub local_mode: bool,
+    #[serde(default, rename = "type")]
+    job_type: u8,
     #[serde(default)]
     state: u8,
     /// The whole job.
@@ -61,9 +67,34 @@ impl JobStep {
         matches!(self.state, 4 | 6)
     }
 
-    /// Whether the job has completed, was rolled back, or was cancelled.
+    /// Whether readers need no later step: the job has completed, was rolled back or cancelled, or
+    /// [has truncated its partitions](Self::has_truncated_partitions).
     pub fn has_ended(&self) -> bool {
-        matches!(self.state, 3..=6)
+        matches!(self.state, 3..=6) || self.has_truncated_partitions()
+    }
+
+    /// Whether this is a TRUNCATE PARTITION that still runs, but has replaced the partitions already. The new ones take
+    /// rows while the job cleans up, and it can no longer be rolled back.
+    pub fn has_truncated_partitions(&self) -> bool {
+        self.job_type == job_type::TRUNCATE_TABLE_PARTITION
+            && !matches!(self.state, 3..=6)
+            && matches!(self.schema_state, DELETE_ONLY | DELETE_REORGANIZATION)
+    }
+
+    /// Returns the job as if this step had completed it, and had made `version` with the JSON `table`.
+    ///
+    /// # Errors
+    /// When `table` is not JSON.
+    pub fn completed(&self, version: SchemaVersion, table: &[u8]) -> Result<Self, Error> {
+        let mut job: serde_json::Map<String, Value> =
+            serde_json::from_slice(&self.json).map_err(json_error)?;
+        let table: Value = serde_json::from_slice(table).map_err(json_error)?;
+        let result = json!({"SchemaVersion": version.0, "DBInfo": null, "TableInfo": table, "FinishedTS": 0});
+        job.extend(
+            [("state", json!(4)), ("schema_state", json!(0)), ("binlog", result)]
+                .map(|(key, value)| (key.to_owned(), value)),
+        );
+        Self::parse(canonical_json(&job.into()))
     }
 }
 
