@@ -18,6 +18,7 @@ pub mod meta;
 mod model;
 mod row;
 pub mod sql;
+mod tidb_clauses;
 mod value;
 
 pub use codec::{JsonBinary, TimeKind};
@@ -33,4 +34,5 @@ pub use model::{
     SchemaChange, Table, TableBuilder, TableKind, TableRef, TimeDefault, Transaction, flag, tp,
 };
 pub use row::{ConvertedRow, Projection, RowConverter};
+pub use tidb_clauses::comment_tidb_clauses;
 pub use value::Value;

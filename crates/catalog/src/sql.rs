@@ -72,6 +72,13 @@ pub fn tokens(sql: &str) -> impl Iterator<Item = Token<'_>> {
     Tokens { sql, offset: 0, in_executed_comment: false }
 }
 
+/// Like [`tokens`], without those in executable comments.
+pub(crate) fn tokens_outside_comments(sql: &str) -> impl Iterator<Item = Token<'_>> {
+    let mut tokens = Tokens { sql, offset: 0, in_executed_comment: false };
+    let with_place = std::iter::from_fn(move || Some((tokens.next()?, tokens.in_executed_comment)));
+    with_place.filter_map(|(token, is_in_comment)| (!is_in_comment).then_some(token))
+}
+
 /// Prepares a statement for an error message or the log. If row values are hidden ([`binlog_types::hide_values`]), cuts
 /// the statement off at its first literal. DDL is never cut, because it contains no row values.
 pub fn statement_for_message(sql: &str) -> Cow<'_, str> {

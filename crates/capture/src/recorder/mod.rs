@@ -12,6 +12,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::path::PathBuf;
 
+use binlog_catalog::comment_tidb_clauses;
 use binlog_catalog::meta::JOB_TABLE_ID;
 use binlog_proto::PrewriteBody;
 use binlog_proto::store::SchemaObject;
@@ -169,7 +170,7 @@ impl Recorder {
             let ddl_schema_state = if job.schema_state == 1 { 0 } else { job.schema_state };
             let body = PrewriteBody {
                 prewrite_value: None,
-                ddl_query: Some(job.query.into()),
+                ddl_query: Some(comment_tidb_clauses(&job.query).into()),
                 ddl_job_id: job.id,
                 ddl_schema_state,
             };
