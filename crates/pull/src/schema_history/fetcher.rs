@@ -15,6 +15,8 @@ use crate::{ConnectOptions, Error, Member, PumpClient, SchemaStart};
 
 /// Once one pump has answered, wait this long for the others. Their histories are compared, but a dead pump must not delay the stream.
 const OTHER_PUMPS_TIMEOUT: Duration = Duration::from_millis(300);
+/// The same for the first answers of replicas. Only the oldest replica may have the start of the history.
+const OTHER_REPLICAS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Another source of the schema history, for clusters whose pumps are all from the original, the Go version of TiDB Binlog.
 pub trait SchemaSource: std::fmt::Debug + Send + Sync {
@@ -152,6 +154,9 @@ impl SchemaFetcher {
             .collect();
         // Give the answers five seconds more than `max_wait` to arrive.
         let mut deadline = Instant::now() + max_wait + Duration::from_secs(5);
+        let needs_snapshot = matches!(query, SchemaQuery::Versions { after, .. } if after.0 < 0)
+            && self.members.iter().all(|member| member.is_replica);
+        let wait_for_others = if needs_snapshot { OTHER_REPLICAS_TIMEOUT } else { OTHER_PUMPS_TIMEOUT };
         let mut answers: Vec<HistoryPart> = Vec::new();
         let mut first_error: Option<Error> = None;
         let mut clients = Vec::new();
@@ -161,7 +166,7 @@ impl SchemaFetcher {
             match result {
                 Ok((client, answer)) => {
                     if !answer.0.is_empty() || matches!(query, SchemaQuery::Versions { .. }) {
-                        deadline = deadline.min(Instant::now() + OTHER_PUMPS_TIMEOUT);
+                        deadline = deadline.min(Instant::now() + wait_for_others);
                     }
                     clients.push((member.host.clone(), client));
                     answers.push(answer);
@@ -200,7 +205,22 @@ impl SchemaFetcher {
                 },
             });
         }
+        if needs_snapshot {
+            keep_oldest_snapshot(&mut answers);
+        }
         unite_schemas(answers)
+    }
+}
+
+/// The history of a replica begins with a snapshot, as version 0. A younger replica has tables in it that the older one
+/// saw being created.
+fn keep_oldest_snapshot(answers: &mut [HistoryPart]) {
+    let is_snapshot = |object: &SchemaObject| object.schema_version == 0 && object.kind() != ObjectKind::Job;
+    answers.sort_by_key(|(objects, _)| {
+        objects.iter().find(|object| is_snapshot(object)).map(|object| object.finished_ts)
+    });
+    for (objects, _) in answers.iter_mut().skip(1) {
+        objects.retain(|object| !is_snapshot(object));
     }
 }
 
