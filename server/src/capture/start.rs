@@ -31,7 +31,7 @@ pub(crate) async fn check_source(captures: bool, store: &Store, registry: &Regis
     if let Some(NodeStatus { node_id, .. }) = pumps.iter().find(is_other_kind) {
         let source = if captures { "receives binlogs from TiDB" } else { "captures from TiKV" };
         return Err(Error::MixedSources(format!(
-            "pump {node_id} {source}: take it offline first (binlogctl -cmd offline-pump -node-id {node_id})"
+            "pump {node_id} {source}: stop it, and then run: binlogctl update-pump -node-id {node_id} -state offline"
         )));
     }
     if captures {
@@ -77,6 +77,12 @@ pub(crate) async fn first_position(
             utc(wanted.ts()),
             utc(oldest.ts())
         )));
+    }
+    if oldest > wanted {
+        tracing::error!(
+            checkpoint = %wanted, start = %oldest,
+            "TiKV has deleted changes that a drainer has not read, so the capture starts later. Unless another pump has them, that drainer needs a new copy of the data"
+        );
     }
     Ok(oldest)
 }

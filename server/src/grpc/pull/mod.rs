@@ -13,9 +13,10 @@ use std::task::{Context as TaskContext, Poll};
 use std::time::Duration;
 
 use axum::http::{HeaderMap, HeaderValue, Request, Response, header};
+use binlog_cluster::{NodeKind, NodeState, NodeStatus};
 use binlog_proto::SizedCodec;
 use binlog_proto::binlog::{PullBinlogReq, PullBinlogResp};
-use binlog_types::CommitTs;
+use binlog_types::{CommitTs, Gap, GapReason, Range};
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -29,7 +30,7 @@ use tonic::{Code, Status, Streaming};
 
 use super::status;
 use crate::config::PurgedPull;
-use crate::context::SharedContext;
+use crate::context::{Context, SharedContext};
 use stream::PullStream;
 
 const ENCODING_HEADER: &str = "grpc-encoding";
@@ -60,6 +61,7 @@ impl PullService {
         let encoding = requested_encoding(request.headers())?;
         let request = read_request(request, encoding).await?;
         let after = self.start_position(&request).inspect_err(|_| timer.set_failed())?;
+        self.check_capture_start(after).await.inspect_err(|_| timer.set_failed())?;
         tracing::info!(%after, "a drainer pulls binlogs");
         let stream = PullStream::new(self.context, after, encoding.is_some());
         let frames = unfold(Some((stream, timer)), next_frame);
@@ -70,6 +72,24 @@ impl PullService {
             headers.insert(ENCODING_HEADER, HeaderValue::from_static("gzip"));
         }
         Ok(response)
+    }
+
+    /// Refuses a drainer whose checkpoint is before the start of the capture, unless another pump may have the changes.
+    async fn check_capture_start(&self, after: CommitTs) -> Result<(), Status> {
+        let Context { store, settings, registry, node, .. } = &*self.context;
+        let Some(through) = store.captured_after().filter(|start| CommitTs::ZERO < after && after < *start)
+        else {
+            return Ok(());
+        };
+        let pumps =
+            registry.list_readable(NodeKind::Pump).await.map_err(|e| Status::unavailable(e.to_string()))?;
+        let is_replica = |pump: &NodeStatus| pump.node_id != *node.id() && pump.state != NodeState::Offline;
+        if settings.purged_pull == PurgedPull::Clamp || pumps.iter().any(is_replica) {
+            tracing::warn!(%after, start = %through, "a drainer's checkpoint is before the start of this pump's capture; it needs the changes in between from another pump");
+            return Ok(());
+        }
+        tracing::error!(%after, start = %through, "refused a drainer, because its checkpoint is before the start of the capture; copy the data again from a newer backup");
+        Err(status::gap(&Gap { range: Range { after, through }, reason: GapReason::NotCaptured }))
     }
 
     fn start_position(&self, request: &PullBinlogReq) -> Result<CommitTs, Status> {
