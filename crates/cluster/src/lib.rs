@@ -26,7 +26,7 @@ mod tls;
 
 pub use embedded::{EmbeddedCluster, OracleLock};
 pub use error::Error;
-pub use node::{Action, NodeKind, NodeState, NodeStatus, UnknownState};
+pub use node::{Action, NodeKind, NodeState, NodeStatus, UnknownState, capture_service};
 pub use oracle::Oracle;
 pub use pd::PdClient;
 pub use registry::{Hold, LeaseHolder, Listing, NameLease, Registry};

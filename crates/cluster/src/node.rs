@@ -179,6 +179,11 @@ impl NodeStatus {
     }
 }
 
+/// The name of the service safe point that a pump which captures has at PD.
+pub fn capture_service(pump: &NodeId) -> String {
+    format!("tidb-binlog-capture-{pump}")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use binlog_cluster::{Error, PdClient};
+use binlog_cluster::{Error, PdClient, capture_service};
 use binlog_types::{CommitTs, NodeId, Ts};
 use tokio::time::Instant;
 
@@ -25,13 +25,7 @@ pub(super) struct SafePoint {
 impl SafePoint {
     pub(super) fn new(pd: PdClient, node: &NodeId, max_lag: Duration) -> Self {
         let now = Instant::now();
-        SafePoint {
-            pd,
-            service: format!("tidb-binlog-capture-{node}"),
-            max_lag,
-            renew_at: now,
-            valid_until: now,
-        }
+        SafePoint { pd, service: capture_service(node), max_lag, renew_at: now, valid_until: now }
     }
 
     pub(super) fn is_in_force(&self) -> bool {

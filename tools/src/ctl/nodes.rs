@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
-use binlog_cluster::{NodeKind, NodeState, NodeStatus, Registry};
+use binlog_cluster::{NodeKind, NodeState, NodeStatus, PdClient, Registry, capture_service};
 use binlog_types::{ClockHandle, NodeId, Ts};
 use serde::Deserialize;
 
@@ -72,7 +72,7 @@ async fn find(registry: &Registry, kind: NodeKind, id: &str) -> anyhow::Result<N
     found.with_context(|| format!("key /tidb-binlog/v1/{}s/{id} in etcd not found", word(kind)))
 }
 
-/// Changes the state in the registry only. The node does not learn of it.
+/// Changes the state in the registry. The node does not learn of it. TiKV no longer keeps old versions for an offline pump.
 pub(super) async fn update(registry: &Registry, kind: NodeKind, config: &Config) -> anyhow::Result<()> {
     let mut node = find(registry, kind, &config.node_id).await?;
     node.state = match config.state.as_str() {
@@ -84,6 +84,14 @@ pub(super) async fn update(registry: &Registry, kind: NodeKind, config: &Config)
         other => bail!("state {other} is illegal"),
     };
     registry.put(kind, &node).await?;
+    if node.state == NodeState::Offline && node.captures() {
+        let pd = PdClient::connect(&config.urls().map_err(anyhow::Error::msg)?, &config.tls).await?;
+        let removed =
+            pd.update_service_safe_point(&capture_service(&node.node_id), Duration::ZERO, Ts::ZERO).await;
+        removed.context(
+            "the pump is offline, but TiKV still keeps old versions for it; run the command again",
+        )?;
+    }
     Ok(())
 }
 
