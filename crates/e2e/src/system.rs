@@ -113,6 +113,15 @@ impl System {
         Ok(())
     }
 
+    /// Starts a further pump with an empty data directory.
+    ///
+    /// # Errors
+    /// When the pump ends.
+    pub fn add_pump(&mut self) -> anyhow::Result<()> {
+        self.pumps.push(Pump { port: free_port(), process: None });
+        self.start_pump(self.pumps.len() - 1)
+    }
+
     /// Waits until pump `i` has logged `text`.
     ///
     /// # Errors
@@ -164,6 +173,26 @@ impl System {
         self.start_drainer_to("sqlite", &format!("path = \"{}\"", file.display()))
     }
 
+    /// Starts a drainer that writes binlog files into `dir`.
+    ///
+    /// # Errors
+    /// When the drainer ends.
+    pub fn start_drainer_to_files(&mut self, dir: &Path) -> anyhow::Result<()> {
+        self.start_drainer_to("file", &format!("dir = \"{}\"", dir.display()))
+    }
+
+    /// Waits until the savepoint of that drainer is at or above `commit_ts`.
+    ///
+    /// # Errors
+    /// When it does not get there within `limit`, or the drainer ends.
+    pub fn wait_for_savepoint(&mut self, commit_ts: u64, limit: Duration) -> anyhow::Result<()> {
+        let path = self.folder.path().join("drainer-file/savepoint");
+        self.wait_until(commit_ts, limit, || {
+            let text = fs::read_to_string(&path).ok()?;
+            text.lines().find_map(|line| line.strip_prefix("commitTS = ")?.parse().ok())
+        })
+    }
+
     fn start_drainer_to(&mut self, kind: &str, to: &str) -> anyhow::Result<()> {
         let config = self.folder.path().join("drainer.toml");
         let text = format!("[syncer]\ndb-type = \"{kind}\"\n{}\n[syncer.to]\n{to}\n", self.syncer);
@@ -178,7 +207,7 @@ impl System {
             "-detect-interval=1".to_owned(),
             format!("-config={}", config.display()),
         ];
-        let mut process = Process::start(program("drainer"), args)?;
+        let mut process = Process::start_with_env(program("drainer"), args, &[("TZ", "UTC")])?;
         process.wait_for_port(port, START_TIMEOUT)?;
         self.drainer = Some(process);
         Ok(())

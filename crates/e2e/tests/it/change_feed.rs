@@ -131,3 +131,13 @@ async fn a_drainer_continues_while_replicas_are_killed_in_turns() {
     assert_drained(&mut system, "regions", &file).await;
     assert_restored(&system, "regions", "large").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_that_joins_later_does_not_change_the_earlier_schema() {
+    let mut system = capturing("ddl", 1);
+    system.cluster.play_until(point("ddl", "s080"));
+    system.add_pump().unwrap();
+    system.cluster.play_until(Ts::MAX);
+    assert_restored(&system, "ddl", "s040").await;
+    assert_restored(&system, "ddl", "s160").await;
+}

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use binlog_e2e::{System, program};
 use binlog_proto::binlog::pump_client::PumpClient;
-use binlog_proto::binlog::{Binlog, WriteBinlogReq};
+use binlog_proto::binlog::{Binlog, Pos, PullBinlogReq, WriteBinlogReq};
 use binlog_testkit::{FakeCluster, Mariadb, Process, assert_same, wait_until};
 use binlog_types::Ts;
 use prost::Message as _;
@@ -38,10 +38,26 @@ async fn a_pump_that_gc_has_passed_names_its_gap_and_a_replica_fills_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pump_that_goes_offline_lets_gc_continue() {
-    let mut system = capturing("seed", 1);
+    let mut system = capturing("seed", 2);
     system.cluster.play_until(point("seed", "full_backup"));
     system.take_pump_offline(0).unwrap();
-    assert!(wait_until(LIMIT, || system.cluster.service_safe_points().is_empty()));
+    assert!(wait_until(LIMIT, || system.cluster.service_safe_points().len() == 1));
+
+    system.kill_pump(1);
+    let mut binlogctl = Command::new(program("binlogctl"));
+    binlogctl.args(["update-pump", "-node-id=pump1", "-state=offline", "-pd-urls", &system.cluster.url()]);
+    output_of(binlogctl.output().unwrap()).unwrap();
+    assert!(system.cluster.service_safe_points().is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_original_drainer_cannot_skip_the_time_before_the_capture() {
+    let system = capturing("seed", 1);
+    let mut client = PumpClient::connect(format!("http://{}", system.hosts()[0])).await.unwrap();
+    let start_from = Some(Pos { suffix: 0, offset: system.cluster.now().minus_millis(1000).raw() as i64 });
+    let request = PullBinlogReq { cluster_id: system.cluster.cluster_id().0, start_from };
+    let refusal = client.pull_binlogs(request).await.unwrap_err();
+    assert!(refusal.message().contains("capture"), "{refusal}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
