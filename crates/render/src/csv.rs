@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use binlog_catalog::{Column, Event, Row, Value};
 use binlog_types::{CommitTs, StartTs, utc};
 
-use crate::value::{hex, images, numbered, shown, type_name};
+use crate::value::{hex, images, numbered, shown};
 
 pub(crate) const HEADER: &str =
     "commit_ts,time,start_ts,sequence,type,database,table,column,column_type,old,new\n";
@@ -28,7 +28,7 @@ pub(crate) fn write(out: &mut dyn Write, event: &Event) -> io::Result<()> {
                         continue;
                     }
                     let text = |value: Option<Value>| value.map(|v| of(&v, column)).unwrap_or_default();
-                    let (old, new, ty) = (text(old), text(new), type_name(column));
+                    let (old, new, ty) = (text(old), text(new), column.ty.name());
                     let name = field(&column.name);
                     writeln!(out, "{head},{sequence},{kind},{schema},{table},{name},{ty},{old},{new}")?;
                 }

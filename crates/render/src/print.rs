@@ -7,8 +7,6 @@ use std::io::{self, Write};
 
 use binlog_catalog::{ChangeKind, Column, Ddl, Event, Row, RowChange, Value, tp};
 
-use crate::type_name;
-
 /// TiDB's job type of CREATE DATABASE. This DDL needs no USE, because it runs in no database.
 const CREATE_SCHEMA: u8 = 1;
 
@@ -44,7 +42,7 @@ fn write_change(out: &mut dyn Write, change: &RowChange) -> io::Result<()> {
     };
     for (at, (column, value)) in table.columns.iter().zip(row).enumerate() {
         let Some(value) = value else { continue };
-        write!(out, "{}({}): ", column.name, type_name(column))?;
+        write!(out, "{}({}): ", column.name, column.ty.name())?;
         write_value(out, column, value)?;
         if let Some(after) = after.and_then(|row| row.get(at)) {
             out.write_all(b" => ")?;

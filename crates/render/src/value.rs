@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use binlog_catalog::{ChangeKind, Column, Row, RowChange, Transaction, Value, tp};
+use binlog_catalog::{ChangeKind, Column, Row, RowChange, Transaction, Value};
 
 /// Writes two hexadecimal digits for each byte.
 pub fn hex(bytes: &[u8]) -> String {
@@ -34,39 +34,4 @@ pub(crate) fn images(change: &RowChange) -> (&'static str, Option<&Row>, Option<
 /// Numbers the row changes of a transaction, from 1. Numbering continues across the chunks of a large transaction.
 pub(crate) fn numbered(txn: &Transaction) -> impl Iterator<Item = (u64, &RowChange)> {
     (txn.chunk.before + 1..).zip(&txn.changes)
-}
-
-/// MySQL's name of a column's type. TEXT types with the charset `binary` are BLOB types.
-pub fn type_name(column: &Column) -> &'static str {
-    let binary = column.ty.charset == "binary";
-    let either = |text, blob| if binary { blob } else { text };
-    match column.ty.tp {
-        tp::TINY => "tinyint",
-        tp::SHORT => "smallint",
-        tp::INT24 => "mediumint",
-        tp::LONG => "int",
-        tp::LONGLONG => "bigint",
-        tp::FLOAT => "float",
-        tp::DOUBLE => "double",
-        tp::NULL => "null",
-        tp::TIMESTAMP => "timestamp",
-        tp::DATE => "date",
-        tp::DURATION => "time",
-        tp::DATETIME => "datetime",
-        tp::YEAR => "year",
-        tp::VARCHAR => either("varchar", "varbinary"),
-        tp::BIT => "bit",
-        tp::JSON => "json",
-        tp::NEW_DECIMAL => "decimal",
-        tp::ENUM => "enum",
-        tp::SET => "set",
-        tp::TINY_BLOB => either("tinytext", "tinyblob"),
-        tp::MEDIUM_BLOB => either("mediumtext", "mediumblob"),
-        tp::LONG_BLOB => either("longtext", "longblob"),
-        tp::BLOB => either("text", "blob"),
-        tp::VAR_STRING => "var_string",
-        tp::STRING => either("char", "binary"),
-        tp::GEOMETRY => "geometry",
-        _ => "",
-    }
 }

@@ -71,6 +71,41 @@ pub struct ColumnType {
 }
 
 impl ColumnType {
+    /// MySQL's name of the type. TEXT types with the charset `binary` are BLOB types.
+    pub fn name(&self) -> &'static str {
+        let binary = self.charset == "binary";
+        let either = |text, blob| if binary { blob } else { text };
+        match self.tp {
+            tp::TINY => "tinyint",
+            tp::SHORT => "smallint",
+            tp::INT24 => "mediumint",
+            tp::LONG => "int",
+            tp::LONGLONG => "bigint",
+            tp::FLOAT => "float",
+            tp::DOUBLE => "double",
+            tp::NULL => "null",
+            tp::TIMESTAMP => "timestamp",
+            tp::DATE => "date",
+            tp::DURATION => "time",
+            tp::DATETIME => "datetime",
+            tp::YEAR => "year",
+            tp::VARCHAR => either("varchar", "varbinary"),
+            tp::BIT => "bit",
+            tp::JSON => "json",
+            tp::NEW_DECIMAL => "decimal",
+            tp::ENUM => "enum",
+            tp::SET => "set",
+            tp::TINY_BLOB => either("tinytext", "tinyblob"),
+            tp::MEDIUM_BLOB => either("mediumtext", "mediumblob"),
+            tp::LONG_BLOB => either("longtext", "longblob"),
+            tp::BLOB => either("text", "blob"),
+            tp::VAR_STRING => "var_string",
+            tp::STRING => either("char", "binary"),
+            tp::GEOMETRY => "geometry",
+            _ => "",
+        }
+    }
+
     /// Whether the type is UNSIGNED.
     pub fn is_unsigned(&self) -> bool {
         self.flag & flag::UNSIGNED != 0
