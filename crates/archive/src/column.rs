@@ -4,7 +4,7 @@ use binlog_catalog::codec::{Datum, Reader, decode_decimal};
 use binlog_catalog::{Column, ColumnType, JsonBinary, Value, tp};
 use bytes::Bytes;
 use jiff::civil::DateTime;
-use jiff::tz::TimeZone;
+use jiff::tz::{Offset, TimeZone};
 
 use crate::json;
 
@@ -36,6 +36,16 @@ pub(crate) enum ValueFormat {
 }
 
 impl ValueFormat {
+    /// The form for one value whose UTC offset the file tells, in seconds.
+    pub(crate) fn with_utc_offset(&self, seconds: i32) -> Result<Self, String> {
+        Ok(match self {
+            ValueFormat::Text => ValueFormat::Text,
+            ValueFormat::Typed(_) => {
+                ValueFormat::Typed(Offset::from_seconds(seconds).map_err(|e| e.to_string())?.to_time_zone())
+            }
+        })
+    }
+
     pub(crate) fn value(&self, column: &Column, encoded: Bytes) -> Result<Value, String> {
         let mut reader = Reader::new(encoded);
         let datum = Datum::decode(&mut reader).map_err(|e| e.to_string())?;

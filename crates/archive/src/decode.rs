@@ -4,8 +4,11 @@ use std::collections::{HashMap, HashSet};
 use std::path::Path;
 use std::sync::Arc;
 
-use binlog_catalog::{ChangeKind, Chunk, Column, Ddl, Event, Row, RowChange, Table, TableRef, Transaction};
-use binlog_proto::pb_binlog;
+use binlog_catalog::{
+    ChangeKind, Chunk, Column, Ddl, Event, Index, IndexColumn, Row, RowChange, Table, TableRef, Transaction,
+    tp,
+};
+use binlog_proto::pb_binlog::{self, ColumnFlag};
 use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, TableId};
 use bytes::Bytes;
 use jiff::tz::TimeZone;
@@ -16,7 +19,8 @@ use crate::{Error, Name, RawRecord, Statement, StatementEffect, Subject};
 
 /// Converts records of binlog files to events. These events carry less information than events from pumps:
 ///
-/// - A table has no keys, and only the columns that are in the row. start_ts and schema version are 0.
+/// - A table has only the columns that are in the row. It has its key only if our drainer wrote the record.
+/// - start_ts and schema version are 0.
 /// - A DDL has its text, which may start with `use …`, but no schema changes.
 #[derive(Debug)]
 pub struct Decoder {
@@ -36,7 +40,7 @@ impl Decoder {
     }
 
     /// Makes a decoder that returns values as pumps send them. TIMESTAMPs in the files are in `zone`, the
-    /// time zone of the drainer's host, and are converted to UTC.
+    /// time zone of the drainer's host, and are converted to UTC. Records of our drainer need no `zone`.
     pub fn typed(zone: TimeZone) -> Self {
         Self::new(ValueFormat::Typed(zone))
     }
@@ -123,8 +127,9 @@ impl Decoder {
                 }))
             }
             Ok(pb_binlog::BinlogType::Dml) => {
+                let has_details = binlog.has_details();
                 let events = binlog.dml_data.unwrap_or_default().events;
-                let changes = events.into_iter().map(|event| self.change(event));
+                let changes = events.into_iter().map(|event| self.change(event, has_details));
                 Ok(Event::Transaction(Transaction {
                     start_ts: StartTs::ZERO,
                     commit_ts,
@@ -137,7 +142,7 @@ impl Decoder {
         }
     }
 
-    fn change(&mut self, event: pb_binlog::Event) -> Result<RowChange, String> {
+    fn change(&mut self, event: pb_binlog::Event, has_details: bool) -> Result<RowChange, String> {
         let (schema, table) = (event.schema_name.unwrap_or_default(), event.table_name.unwrap_or_default());
         let place = format!("{schema}.{table}");
         let kind = pb_binlog::EventType::try_from(event.tp)
@@ -149,17 +154,24 @@ impl Decoder {
                 pb_binlog::Column::decode(bytes).map_err(|e| format!("{place}: cannot decode a column: {e}"))
             })
             .collect::<Result<_, String>>()?;
-        let table = self.table(schema, table, &columns)?;
+        let table = self.table(schema, table, &columns, has_details)?;
         let update = kind == pb_binlog::EventType::Update;
         let (mut before, mut after): (Row, Row) = (Vec::new(), Vec::new());
         for (column, pb) in table.table.columns.iter().zip(columns) {
-            let read = |bytes: Option<Bytes>| {
-                let value = self.format.value(column, bytes.unwrap_or_default());
+            let read = |bytes: Option<Bytes>, utc_offset: Option<i32>| {
+                let bytes = bytes.unwrap_or_default();
+                let value = if has_details && column.ty.tp == tp::TIMESTAMP {
+                    self.format
+                        .with_utc_offset(utc_offset.unwrap_or(0))
+                        .and_then(|format| format.value(column, bytes))
+                } else {
+                    self.format.value(column, bytes)
+                };
                 value.map_err(|e| format!("{place}, column {}: {e}", column.name))
             };
-            before.push(Some(read(pb.value)?));
+            before.push(Some(read(pb.value, pb.value_utc_offset)?));
             if update {
-                after.push(Some(read(pb.changed_value)?));
+                after.push(Some(read(pb.changed_value, pb.changed_value_utc_offset)?));
             }
         }
         let kind = match kind {
@@ -175,26 +187,42 @@ impl Decoder {
         &mut self,
         schema: String,
         name: String,
-        columns: &[pb_binlog::Column],
+        entries: &[pb_binlog::Column],
+        has_details: bool,
     ) -> Result<TableRef, String> {
         let new_column = |(at, pb): (usize, &pb_binlog::Column)| {
             let type_byte = pb.tp.as_ref().and_then(|tp| tp.first().copied());
             let type_byte = type_byte
                 .ok_or_else(|| format!("{schema}.{name}, column {}: the type is missing", pb.name))?;
-            Ok(column(at, &pb.name, type_byte, &pb.mysql_type))
+            let mut column = column(at, &pb.name, type_byte, &pb.mysql_type);
+            if has_flag(pb, ColumnFlag::Unsigned) {
+                column.ty = column.ty.unsigned();
+            }
+            Ok(column)
         };
         let mut columns: Vec<Column> =
-            columns.iter().enumerate().map(new_column).collect::<Result<_, String>>()?;
-        if let Some(generated) = self.generated.get(&(schema.to_lowercase(), name.to_lowercase())) {
-            for column in columns.iter_mut().filter(|c| generated.contains(&c.name.to_lowercase())) {
+            entries.iter().enumerate().map(new_column).collect::<Result<_, String>>()?;
+        let generated =
+            self.generated.get(&(schema.to_lowercase(), name.to_lowercase())).filter(|_| !has_details);
+        let mut key = Vec::new();
+        for (column, pb) in columns.iter_mut().zip(entries) {
+            if has_flag(pb, ColumnFlag::Generated)
+                || generated.is_some_and(|names| names.contains(&pb.name.to_lowercase()))
+            {
                 "(in the table's definition)".clone_into(&mut column.generated_expr);
             }
+            if has_flag(pb, ColumnFlag::Key) {
+                key.push(IndexColumn { name: pb.name.clone(), offset: column.offset, prefix: None });
+            }
         }
+        let indexes = Vec::from_iter((!key.is_empty()).then(|| primary_key(key)));
         let column_sets = self.tables.entry((schema.clone(), name.clone())).or_default();
-        if let Some(known) = column_sets.iter().find(|known| known.table.columns == columns) {
+        if let Some(known) =
+            column_sets.iter().find(|known| known.table.columns == columns && known.table.indexes == indexes)
+        {
             return Ok(known.clone());
         }
-        let table = Table { id: TableId(0), name, columns, ..Table::default() };
+        let table = Table { id: TableId(0), name, columns, indexes, ..Table::default() };
         let table = TableRef { schema: schema.into(), table: Arc::new(table) };
         if column_sets.len() == MAX_COLUMN_SETS {
             column_sets.remove(0);
@@ -202,6 +230,15 @@ impl Decoder {
         column_sets.push(table.clone());
         Ok(table)
     }
+}
+
+fn has_flag(column: &pb_binlog::Column, flag: ColumnFlag) -> bool {
+    column.flags() & flag as u32 != 0
+}
+
+fn primary_key(columns: Vec<IndexColumn>) -> Index {
+    let (name, comment) = ("PRIMARY".to_owned(), String::new());
+    Index { id: 1, name, columns, unique: true, primary: true, public: true, invisible: false, comment }
 }
 
 #[cfg(test)]
@@ -231,7 +268,7 @@ mod tests {
             tp: Some(vec![tp::LONG].into()),
             mysql_type: "int".to_owned(),
             value: Some(value.into()),
-            changed_value: None,
+            ..Default::default()
         };
         let row = pb_binlog::Event {
             schema_name: Some("d".to_owned()),

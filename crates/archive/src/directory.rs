@@ -36,27 +36,7 @@ impl Archive {
     /// When the directory has no binlog file, two files have the same number, or a file starts with a corrupt
     /// record.
     pub fn open(dir: &Path) -> Result<Self, Error> {
-        let io = |path: &Path, source| Error::Io { path: path.to_owned(), source };
-        let mut files = Vec::new();
-        for entry in fs::read_dir(dir).map_err(|e| io(dir, e))? {
-            let entry = entry.map_err(|e| io(dir, e))?;
-            let text = entry.file_name().to_string_lossy().into_owned();
-            if FileName::is_companion(&text) {
-                continue;
-            }
-            match FileName::parse(&text) {
-                Ok(name) => files.push(FileInfo { path: entry.path(), name, first: None }),
-                Err(_) => tracing::info!(name = text, "ignoring a file that is not a binlog file"),
-            }
-        }
-        files.sort_by(|a, b| a.name.cmp(&b.name));
-        for pair in files.windows(2) {
-            if let [a, b] = pair
-                && a.name.index == b.name.index
-            {
-                return Err(Error::DuplicateIndex { first: a.path.clone(), second: b.path.clone() });
-            }
-        }
+        let mut files = list_files(dir)?;
         for file in &mut files {
             file.first = match file.name.first {
                 Some(first) => Some(first),
@@ -123,6 +103,32 @@ impl Archive {
         let last_nonempty = self.files.iter().rev().find(|f| f.first.is_some()).map(|f| f.path.clone());
         Records::new(files_in_range.map(|f| f.path.clone()).collect(), range, last_nonempty)
     }
+}
+
+/// Lists the binlog files in order, without opening them.
+pub(crate) fn list_files(dir: &Path) -> Result<Vec<FileInfo>, Error> {
+    let io = |path: &Path, source| Error::Io { path: path.to_owned(), source };
+    let mut files = Vec::new();
+    for entry in fs::read_dir(dir).map_err(|e| io(dir, e))? {
+        let entry = entry.map_err(|e| io(dir, e))?;
+        let text = entry.file_name().to_string_lossy().into_owned();
+        if FileName::is_companion(&text) {
+            continue;
+        }
+        match FileName::parse(&text) {
+            Ok(name) => files.push(FileInfo { path: entry.path(), name, first: None }),
+            Err(_) => tracing::info!(name = text, "ignoring a file that is not a binlog file"),
+        }
+    }
+    files.sort_by(|a, b| a.name.cmp(&b.name));
+    for pair in files.windows(2) {
+        if let [a, b] = pair
+            && a.name.index == b.name.index
+        {
+            return Err(Error::DuplicateIndex { first: a.path.clone(), second: b.path.clone() });
+        }
+    }
+    Ok(files)
 }
 
 /// The commit_ts of a file's first record; `None` if the file is empty or has only an incomplete record.

@@ -1,10 +1,10 @@
 //! The errors of this crate.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use binlog_types::CommitTs;
 
-/// Why binlog files cannot be read.
+/// Why binlog files cannot be read or written.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -16,6 +16,20 @@ pub enum Error {
         /// The error of the operating system.
         #[source]
         source: std::io::Error,
+    },
+    /// The directory or a file cannot be written.
+    #[error("cannot write {path}: {cause}")]
+    Write {
+        /// The directory or file.
+        path: PathBuf,
+        /// The error of the operating system.
+        cause: std::io::Error,
+    },
+    /// A few rows are larger than a record can be.
+    #[error("the rows of the transaction at commit_ts {commit_ts} are too large for a record of 2 GiB")]
+    TooLarge {
+        /// The transaction's commit_ts.
+        commit_ts: CommitTs,
     },
     /// The directory has no binlog file.
     #[error("{dir} has no binlog files; their names start with `binlog-`")]
@@ -71,6 +85,13 @@ pub enum Error {
         /// The highest commit_ts before it.
         last: CommitTs,
     },
+}
+
+impl Error {
+    /// For `map_err`.
+    pub(crate) fn writing(path: &Path) -> impl FnOnce(std::io::Error) -> Self {
+        move |cause| Error::Write { path: path.to_owned(), cause }
+    }
 }
 
 /// How a record is corrupt.

@@ -1,4 +1,4 @@
-//! Parses the names of binlog files.
+//! Makes and parses the names of binlog files.
 
 use std::fmt;
 
@@ -24,6 +24,12 @@ pub struct InvalidFileName(pub String);
 const MAX_INDEX_DIGITS: usize = 16;
 
 impl FileName {
+    /// The name of a new file. `created` is a local time.
+    pub(crate) fn new(index: u64, created: jiff::civil::DateTime) -> Self {
+        let text = format!("binlog-{index:0MAX_INDEX_DIGITS$}-{}", created.strftime("%Y%m%d%H%M%S"));
+        FileName { index, first: None, text }
+    }
+
     /// Parses a name as the original drainer (the Go version) does.
     ///
     /// # Errors
@@ -50,7 +56,7 @@ impl FileName {
 
     /// Whether `text` names one of the drainer's auxiliary files, such as a lock file or a checkpoint.
     pub fn is_companion(text: &str) -> bool {
-        [".lock", ".tmp", "checkpoint", "savepoint"].iter().any(|end| text.ends_with(end))
+        [".lock", ".tmp", "checkpoint", "savepoint", "pumps.json"].iter().any(|end| text.ends_with(end))
     }
 }
 

@@ -1,4 +1,5 @@
-//! Reads the binlog files that the original drainer (the Go version) writes for the destination `file`.
+//! Reads and writes the binlog files of the drainer's destination `file`. The format is that of the original, the Go
+//! version.
 //!
 //! ```text
 //! DIR/binlog-0000000000000000-20190101010101      record record record …
@@ -8,8 +9,9 @@
 //! ```
 //!
 //! A payload is a `pb_binlog.Binlog`: the row changes of a transaction, or the text of a DDL. Each row has
-//! its column names and types. The files have no keys, table definitions or cluster id.
+//! its column names and types. The files have no table definitions and no cluster id.
 //!
+//! - [`Writer`] appends events to the files of a directory.
 //! - [`Archive`] lists the files of a directory, [`FileName`] parses their names.
 //! - [`Records`] reads the records of a range in order, [`RecordReader`] those of a single file.
 //! - [`Decoder`] converts records to events.
@@ -22,13 +24,17 @@ mod databases;
 mod decode;
 mod directory;
 mod effect;
+mod encode;
 mod error;
 mod file_name;
 mod json;
 mod record;
+mod record_file;
 mod records;
 mod rewrite;
 mod statement;
+mod tail;
+mod writer;
 
 pub use databases::rename_databases;
 pub use decode::Decoder;
@@ -40,3 +46,4 @@ pub use record::{MAGIC, RawRecord, RecordReader};
 pub use records::{EarlyEnd, Records};
 pub use rewrite::AddedPrimaryKey;
 pub use statement::{Name, Statement, Subject};
+pub use writer::{Writer, WriterOptions};

@@ -8,10 +8,10 @@ use crate::CorruptRecord;
 
 /// The first four bytes of a record, in little-endian order.
 pub const MAGIC: u32 = 0x1c1b_0504;
-const HEADER_LEN: usize = 12;
-const CHECKSUM_LEN: usize = 4;
+pub(crate) const HEADER_LEN: usize = 12;
+pub(crate) const CHECKSUM_LEN: usize = 4;
 /// The maximum length of a payload, which is that of a protobuf message.
-const MAX_PAYLOAD: u64 = i32::MAX as u64;
+pub(crate) const MAX_PAYLOAD: u64 = i32::MAX as u64;
 /// How many bytes to read at once. The buffer grows in these steps, so a corrupt length cannot cause a large
 /// allocation.
 const READ_BYTES: usize = 1 << 20;

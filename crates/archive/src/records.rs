@@ -1,6 +1,6 @@
 //! Reads the records of all binlog files, in order.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::vec::IntoIter;
 
@@ -41,11 +41,17 @@ pub struct Records {
     last_file: Option<PathBuf>,
     range: Range,
     highest_commit_ts: CommitTs,
-    seen: HashMap<(CommitTs, u32), ()>,
-    order: VecDeque<(CommitTs, u32)>,
+    /// The last records, in order.
+    seen: VecDeque<Seen>,
     duplicates: u64,
     early_end: Option<EarlyEnd>,
     ended: bool,
+}
+
+struct Seen {
+    commit_ts: CommitTs,
+    checksum: u32,
+    has_details: bool,
 }
 
 impl Records {
@@ -56,8 +62,7 @@ impl Records {
             last_file,
             range,
             highest_commit_ts: CommitTs::ZERO,
-            seen: HashMap::new(),
-            order: VecDeque::new(),
+            seen: VecDeque::new(),
             duplicates: 0,
             early_end: None,
             ended: false,
@@ -117,7 +122,7 @@ impl Records {
             let path = path.clone();
             let binlog = decode(&path, &record)?;
             let commit_ts = commit_ts(&binlog);
-            if self.is_duplicate(&path, &record, commit_ts)? || commit_ts <= self.range.after {
+            if self.is_duplicate(&path, &record, &binlog)? || commit_ts <= self.range.after {
                 continue;
             }
             if commit_ts > self.range.through {
@@ -174,15 +179,24 @@ impl Records {
     }
 
     /// Whether the record is a duplicate. If not, remembers it.
-    fn is_duplicate(&mut self, path: &Path, record: &RawRecord, commit_ts: CommitTs) -> Result<bool, Error> {
-        let key = (commit_ts, crc32c::crc32c(&record.payload));
-        if self.seen.contains_key(&key) {
+    fn is_duplicate(
+        &mut self,
+        path: &Path,
+        record: &RawRecord,
+        binlog: &pb_binlog::Binlog,
+    ) -> Result<bool, Error> {
+        let (commit_ts, checksum, has_details) =
+            (commit_ts(binlog), crc32c::crc32c(&record.payload), binlog.has_details());
+        let from = self.seen.partition_point(|seen| seen.commit_ts < commit_ts);
+        let mut same_commit_ts = self.seen.range(from..).take_while(|seen| seen.commit_ts == commit_ts);
+        // The Go version may repeat what our drainer has written, with other bytes. Ours never repeats a record.
+        if !has_details && same_commit_ts.any(|seen| seen.checksum == checksum || seen.has_details) {
             self.duplicates += 1;
             return Ok(true);
         }
         if commit_ts < self.highest_commit_ts {
-            let oldest = self.order.front().map_or(CommitTs::ZERO, |(ts, _)| *ts);
-            if self.order.len() == MAX_REMEMBERED && commit_ts < oldest {
+            let oldest = self.seen.front().map_or(CommitTs::ZERO, |seen| seen.commit_ts);
+            if self.seen.len() == MAX_REMEMBERED && commit_ts < oldest {
                 // The record is older than all remembered ones: the drainer restarted from an old savepoint
                 // and repeats records that are no longer remembered.
                 self.duplicates += 1;
@@ -192,13 +206,10 @@ impl Records {
             return Err(Error::OutOfOrder { path, offset: record.offset, commit_ts, last });
         }
         self.highest_commit_ts = commit_ts;
-        self.seen.insert(key, ());
-        self.order.push_back(key);
-        if self.order.len() > MAX_REMEMBERED
-            && let Some(old) = self.order.pop_front()
-        {
-            self.seen.remove(&old);
+        if self.seen.len() == MAX_REMEMBERED {
+            self.seen.pop_front();
         }
+        self.seen.push_back(Seen { commit_ts, checksum, has_details });
         Ok(false)
     }
 }

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 mod fuzz;
+mod writer;
 
 use std::fs;
 use std::io::Write as _;
@@ -24,8 +25,8 @@ fn ddl(commit_ts: i64) -> Vec<u8> {
     let binlog = pb_binlog::Binlog {
         tp: pb_binlog::BinlogType::Ddl as i32,
         commit_ts,
-        dml_data: None,
         ddl_query: Some(format!("create database d{commit_ts}").into_bytes().into()),
+        ..Default::default()
     };
     let payload = binlog.encode_to_vec();
     let mut out = MAGIC.to_le_bytes().to_vec();

@@ -1,0 +1,131 @@
+//! Finds where a writer continues in a binlog file, and cuts off what a crash has left behind.
+
+use std::cmp::Ordering;
+use std::fs::{File, OpenOptions};
+use std::io::{self, BufReader, Read, Seek as _, SeekFrom};
+use std::path::Path;
+
+use binlog_types::CommitTs;
+use prost::encoding::decode_varint;
+
+use crate::record::{CHECKSUM_LEN, HEADER_LEN, MAGIC, ReadError, RecordReader};
+
+/// The type and the commit_ts are the first fields of a payload, and take at most this many bytes.
+const FIRST_FIELDS_LEN: u64 = 13;
+
+/// The highest commit_ts in the files, and how many records have it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct LastRecords {
+    pub(crate) commit_ts: CommitTs,
+    pub(crate) count: u32,
+}
+
+impl LastRecords {
+    pub(crate) fn add(&mut self, other: LastRecords) {
+        match other.commit_ts.cmp(&self.commit_ts) {
+            Ordering::Greater => *self = other,
+            Ordering::Equal => self.count += other.count,
+            Ordering::Less => {}
+        }
+    }
+}
+
+enum Record {
+    Intact {
+        commit_ts: CommitTs,
+        len: u64,
+    },
+    /// It is damaged or incomplete. Its commit_ts may still be readable.
+    Damaged(Option<CommitTs>),
+}
+
+/// Finds the last records of a file that is no longer written.
+pub(crate) fn last_records(path: &Path) -> io::Result<LastRecords> {
+    Ok(scan(&File::open(path)?, None)?.0)
+}
+
+/// Cuts off what a crash has damaged, and finds the last records before it.
+pub(crate) fn repair(path: &Path, checkpoint: Option<CommitTs>) -> io::Result<LastRecords> {
+    let file = OpenOptions::new().read(true).write(true).open(path)?;
+    let (last, cut_at) = scan(&file, checkpoint)?;
+    if let Some(offset) = cut_at {
+        tracing::warn!(file = %path.display(), offset, "cutting off the incomplete end of the file");
+        file.set_len(offset)?;
+    }
+    // The process that wrote the file may have been killed before it synced.
+    file.sync_all()?;
+    Ok(last)
+}
+
+/// Checks the records of a file. Returns the last ones, and the offset of the first damage after the checkpoint.
+///
+/// Everything up to the checkpoint was synced, and nobody will write it again. So damage there must stay, for readers to
+/// report. Without a checkpoint, only damage after the last intact record counts.
+fn scan(file: &File, checkpoint: Option<CommitTs>) -> io::Result<(LastRecords, Option<u64>)> {
+    let (file_len, mut reader) = (file.metadata()?.len(), BufReader::with_capacity(1 << 20, file));
+    let (mut last, mut offset, mut cut_at) = (LastRecords::default(), 0, None);
+    while offset < file_len {
+        match check_record(&mut reader, file_len - offset)? {
+            Record::Intact { commit_ts, .. }
+                if cut_at.is_some() && checkpoint.is_some_and(|ts| commit_ts > ts) =>
+            {
+                break;
+            }
+            Record::Intact { commit_ts, len } => {
+                last.add(LastRecords { commit_ts, count: 1 });
+                (offset, cut_at) = (offset + len, None);
+            }
+            Record::Damaged(commit_ts) => {
+                let was_synced =
+                    commit_ts.zip(checkpoint).is_some_and(|(commit_ts, checkpoint)| commit_ts <= checkpoint);
+                cut_at = cut_at.or(Some(offset).filter(|_| !was_synced));
+                offset = next_record(file, offset + 1)?.unwrap_or(file_len);
+                reader.seek(SeekFrom::Start(offset))?;
+            }
+        }
+    }
+    Ok((last, cut_at))
+}
+
+/// Reads past the next record. Needs little memory, whatever its size.
+fn check_record(reader: &mut impl Read, available: u64) -> io::Result<Record> {
+    let overhead = (HEADER_LEN + CHECKSUM_LEN) as u64;
+    if available < overhead {
+        return Ok(Record::Damaged(None));
+    }
+    let (magic, length) = (u32::from_le_bytes(read_array(reader)?), u64::from_le_bytes(read_array(reader)?));
+    let mut payload = crc32c::Crc32cReader::new(reader.take(length));
+    let mut first_fields = Vec::new();
+    payload.by_ref().take(FIRST_FIELDS_LEN).read_to_end(&mut first_fields)?;
+    let commit_ts = match first_fields.as_slice() {
+        [0x08, _, 0x10, rest @ ..] => decode_varint(&mut &*rest).ok().map(CommitTs::new),
+        _ => None,
+    };
+    if magic != MAGIC || length > available - overhead {
+        return Ok(Record::Damaged(commit_ts));
+    }
+    io::copy(&mut payload, &mut io::sink())?;
+    let checksum = payload.crc32c();
+    if checksum != u32::from_le_bytes(read_array(reader)?) {
+        return Ok(Record::Damaged(commit_ts));
+    }
+    let commit_ts =
+        commit_ts.ok_or_else(|| io::Error::other("it has a record that no drainer has written"))?;
+    Ok(Record::Intact { commit_ts, len: length + overhead })
+}
+
+fn read_array<const N: usize>(reader: &mut impl Read) -> io::Result<[u8; N]> {
+    let mut bytes = [0; N];
+    reader.read_exact(&mut bytes)?;
+    Ok(bytes)
+}
+
+/// The offset of the first intact record at or after `from`.
+fn next_record(mut file: &File, from: u64) -> io::Result<Option<u64>> {
+    file.seek(SeekFrom::Start(from))?;
+    match RecordReader::new(file).find_next() {
+        Ok(found) => Ok(found.map(|offset| from + offset)),
+        Err(ReadError::Io(error)) => Err(error),
+        Err(ReadError::Corrupt(_)) => Ok(None),
+    }
+}
