@@ -183,6 +183,12 @@ pub enum Error {
         /// The checkpoint in the table. Empty: none.
         stored: String,
     },
+    /// The binlog files cannot be written.
+    #[error(transparent)]
+    Files(#[from] binlog_archive::Error),
+    /// An earlier write to the binlog files has failed or panicked.
+    #[error("the writer of the binlog files has failed; start again to continue from the checkpoint")]
+    FileWriterFailed,
     /// A savepoint file cannot be read or written.
     #[error("savepoint {path}: {source}")]
     SavepointIo {

@@ -1,4 +1,4 @@
-//! Applies transactions and schema changes to a database, with exactly-once semantics.
+//! Applies transactions and schema changes to a database or to binlog files, with exactly-once semantics.
 //!
 //! A [`Sink`] takes the events of the stream in order. It does not read or filter binlogs.
 //!
@@ -23,6 +23,7 @@ mod ddl;
 mod dml;
 mod error;
 mod error_class;
+mod files;
 mod mysql;
 mod options;
 mod position;
@@ -35,11 +36,11 @@ mod sqlite;
 mod statement_observer;
 mod warn_once;
 
-pub use checkpoint::FileCheckpoint;
 pub use ddl::hidden_key::DROP_HIDDEN_KEY;
 pub use ddl::recycle_bin::RecycleBin;
 pub use ddl::scope::DdlScope;
 pub use error::{Error, ErrorLocation, shorten_sql};
+pub use files::FileDestination;
 pub use mysql::tables::loopback::{LOOPBACK_MARK_SCHEMA, LOOPBACK_MARK_TABLE};
 pub use options::{Destination, LoopbackMarks, MySqlDestination, SinkOptions};
 pub use position::Checkpoint;

@@ -4,6 +4,7 @@ use binlog_catalog::{Ddl, Event};
 use binlog_types::{RecordId, TableId};
 
 use crate::ddl::dialect::DbKind;
+use crate::files::{FileDestination, FileSink};
 use crate::mysql::sink::MySqlSink;
 use crate::sqlite::actor::SqliteActor;
 use crate::sqlite::sink::SqliteSink;
@@ -19,6 +20,7 @@ pub struct Sink {
 enum Backend {
     MySql(Box<MySqlSink>),
     Sqlite(Box<SqliteActor>),
+    Files(Box<FileSink>),
 }
 
 /// A sequence number that identifies the events of one [`Sink::submit`] call.
@@ -43,6 +45,14 @@ impl Sink {
         Ok(Sink { backend })
     }
 
+    /// Opens a sink that writes binlog files. Its events are durable only after [`Sink::save_checkpoint`].
+    ///
+    /// # Errors
+    /// If the directory cannot be written, or the savepoint cannot be read.
+    pub async fn open_files(destination: FileDestination) -> Result<Self, Error> {
+        Ok(Sink { backend: Backend::Files(Box::new(FileSink::open(destination).await?)) })
+    }
+
     /// Returns the last saved checkpoint. `None`: nothing was saved yet, or the sink keeps no checkpoint.
     ///
     /// # Errors
@@ -51,6 +61,7 @@ impl Sink {
         Ok(match &self.backend {
             Backend::MySql(sink) => sink.checkpoint(),
             Backend::Sqlite(sink) => sink.checkpoint(),
+            Backend::Files(sink) => sink.checkpoint,
         })
     }
 
@@ -60,6 +71,7 @@ impl Sink {
         let progress = match &self.backend {
             Backend::MySql(sink) => sink.earlier_progress(),
             Backend::Sqlite(sink) => sink.earlier_progress(),
+            Backend::Files(_) => position::RowProgress::default(),
         };
         let position::RecordId { commit_ts, start_ts } = progress.record;
         (RecordId { commit_ts, start_ts }, progress.applied_changes)
@@ -71,6 +83,7 @@ impl Sink {
         match &mut self.backend {
             Backend::MySql(sink) => sink.expect_recovery(tables),
             Backend::Sqlite(sink) => sink.expect_recovery(tables),
+            Backend::Files(_) => {}
         }
     }
 
@@ -79,8 +92,8 @@ impl Sink {
     pub fn reread_tables(&mut self) {
         match &mut self.backend {
             Backend::MySql(sink) => sink.reread_tables(),
-            // There is nothing to read, because a SQLite file always has the source's tables.
-            Backend::Sqlite(_) => {}
+            // There is nothing to read, because these always have the source's tables.
+            Backend::Sqlite(_) | Backend::Files(_) => {}
         }
     }
 
@@ -99,6 +112,8 @@ impl Sink {
         match &self.backend {
             Backend::MySql(sink) => sink.destination_kind(),
             Backend::Sqlite(_) => DbKind::Sqlite,
+            // The files have TiDB's own DDL.
+            Backend::Files(_) => DbKind::TiDb,
         }
     }
 
@@ -108,6 +123,7 @@ impl Sink {
         match &self.backend {
             Backend::MySql(sink) => sink.has_room(),
             Backend::Sqlite(sink) => sink.has_room(),
+            Backend::Files(_) => true,
         }
     }
 
@@ -116,6 +132,7 @@ impl Sink {
         match &self.backend {
             Backend::MySql(sink) => sink.unfinished_jobs(),
             Backend::Sqlite(sink) => sink.waiting_requests(),
+            Backend::Files(_) => 0,
         }
     }
 
@@ -133,6 +150,7 @@ impl Sink {
         match &mut self.backend {
             Backend::MySql(sink) => sink.submit(events).await,
             Backend::Sqlite(sink) => sink.submit(events).await,
+            Backend::Files(sink) => sink.submit(events).await,
         }
         .map(Ticket)
     }
@@ -145,6 +163,7 @@ impl Sink {
         match &mut self.backend {
             Backend::MySql(sink) => sink.wait_for_progress().await,
             Backend::Sqlite(sink) => sink.wait_for_progress().await,
+            Backend::Files(sink) => Ok(sink.last_ticket),
         }
         .map(Ticket)
     }
@@ -168,6 +187,7 @@ impl Sink {
         match &mut self.backend {
             Backend::MySql(sink) => Box::pin(sink.save_checkpoint(checkpoint)).await,
             Backend::Sqlite(sink) => sink.save_checkpoint(checkpoint).await,
+            Backend::Files(sink) => sink.save_checkpoint(checkpoint).await,
         }
     }
 
@@ -182,6 +202,7 @@ impl Sink {
                 Ok(())
             }
             Backend::Sqlite(sink) => sink.close().await,
+            Backend::Files(sink) => sink.close().await,
         }
     }
 }

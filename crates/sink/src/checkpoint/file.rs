@@ -11,13 +11,13 @@ use crate::Error;
 
 /// The file `savepoint`, which holds a checkpoint as three TOML keys.
 #[derive(Clone, Debug)]
-pub struct FileCheckpoint {
+pub(crate) struct FileCheckpoint {
     path: PathBuf,
 }
 
 impl FileCheckpoint {
     /// Sets the path, without opening the file. The directory must exist.
-    pub fn new(path: &Path) -> Self {
+    pub(crate) fn new(path: &Path) -> Self {
         FileCheckpoint { path: path.to_owned() }
     }
 
@@ -25,7 +25,7 @@ impl FileCheckpoint {
     ///
     /// # Errors
     /// If the file cannot be read, or is not a savepoint.
-    pub fn load(&self) -> Result<Option<Checkpoint>, Error> {
+    pub(crate) fn load(&self) -> Result<Option<Checkpoint>, Error> {
         let text = match fs::read_to_string(&self.path) {
             Ok(text) => text,
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
@@ -38,7 +38,7 @@ impl FileCheckpoint {
     ///
     /// # Errors
     /// If a file operation fails. The old checkpoint then remains.
-    pub fn save(&self, checkpoint: &Checkpoint) -> Result<(), Error> {
+    pub(crate) fn save(&self, checkpoint: &Checkpoint) -> Result<(), Error> {
         let text = format!(
             "consistent = {}\ncommitTS = {}\nschema-version = {}\n",
             checkpoint.consistent,

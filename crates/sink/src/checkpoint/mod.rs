@@ -3,5 +3,5 @@
 mod file;
 mod json;
 
-pub use file::FileCheckpoint;
+pub(crate) use file::FileCheckpoint;
 pub(crate) use json::{TsMap, checkpoint_json, parse_checkpoint};

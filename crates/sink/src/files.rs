@@ -1,0 +1,105 @@
+//! Writes events to binlog files, and the checkpoint to a savepoint file.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use binlog_archive::{Writer, WriterOptions};
+use binlog_catalog::Event;
+use binlog_types::{CommitTs, SchemaVersion, SystemClock};
+use jiff::tz::TimeZone;
+use tokio::task::spawn_blocking;
+use tokio::time::Instant;
+
+use crate::checkpoint::FileCheckpoint;
+use crate::{Checkpoint, Error};
+
+/// The size at which the next file begins, as in the Go version.
+const MAX_FILE_BYTES: u64 = 512 << 20;
+const RETENTION_CHECK_INTERVAL: Duration = Duration::from_secs(3600);
+
+/// A directory of binlog files.
+#[derive(Clone, Debug)]
+pub struct FileDestination {
+    /// The directory. It must exist, and the caller must keep other writers away from it.
+    pub dir: PathBuf,
+    /// The file for the checkpoint.
+    pub savepoint: PathBuf,
+    /// How long a file is kept after its last write. None: for ever.
+    pub retention: Option<Duration>,
+}
+
+/// Events become durable only with the next checkpoint. So there is one sync for each checkpoint.
+#[derive(Debug)]
+pub(crate) struct FileSink {
+    /// None after an error, because the file may end with half a record.
+    writer: Option<Box<Writer>>,
+    destination: FileDestination,
+    pub(crate) checkpoint: Option<Checkpoint>,
+    pub(crate) last_ticket: u64,
+    check_retention_at: Instant,
+}
+
+impl FileSink {
+    pub(crate) async fn open(destination: FileDestination) -> Result<Self, Error> {
+        let open = move || {
+            let saved = FileCheckpoint::new(&destination.savepoint).load()?;
+            let (dir, zone, clock) = (destination.dir.clone(), TimeZone::system(), SystemClock::handle());
+            let options = WriterOptions { dir, max_file_bytes: MAX_FILE_BYTES, zone, clock };
+            let writer = Box::new(Writer::open(options, saved.map(|checkpoint| checkpoint.commit_ts))?);
+            let checkpoint = saved.or_else(|| writer.last_existing().map(checkpoint_without_savepoint));
+            let check_retention_at = Instant::now();
+            Ok(FileSink { writer: Some(writer), destination, checkpoint, last_ticket: 0, check_retention_at })
+        };
+        spawn_blocking(open).await.unwrap_or(Err(Error::FileWriterFailed))
+    }
+
+    pub(crate) async fn submit(&mut self, events: Vec<Event>) -> Result<u64, Error> {
+        self.with_writer(move |writer| Ok(events.iter().try_for_each(|event| writer.append(event))?)).await?;
+        self.last_ticket += 1;
+        Ok(self.last_ticket)
+    }
+
+    pub(crate) async fn save_checkpoint(&mut self, checkpoint: Checkpoint) -> Result<(), Error> {
+        let savepoint = FileCheckpoint::new(&self.destination.savepoint);
+        let retention = self.destination.retention.filter(|_| Instant::now() >= self.check_retention_at);
+        if retention.is_some() {
+            self.check_retention_at = Instant::now() + RETENTION_CHECK_INTERVAL;
+        }
+        self.with_writer(move |writer| {
+            writer.sync(checkpoint.commit_ts)?;
+            savepoint.save(&checkpoint)?;
+            if let Some(Err(error)) = retention.map(|retention| writer.delete_old_files(retention)) {
+                tracing::warn!(%error, "cannot delete old binlog files; trying again in an hour");
+            }
+            Ok(())
+        })
+        .await?;
+        self.checkpoint = Some(checkpoint);
+        Ok(())
+    }
+
+    pub(crate) async fn close(self) -> Result<(), Error> {
+        let writer = self.writer.ok_or(Error::FileWriterFailed)?;
+        spawn_blocking(move || Ok(writer.close()?)).await.unwrap_or(Err(Error::FileWriterFailed))
+    }
+
+    async fn with_writer(
+        &mut self,
+        work: impl FnOnce(&mut Writer) -> Result<(), Error> + Send + 'static,
+    ) -> Result<(), Error> {
+        let mut writer = self.writer.take().ok_or(Error::FileWriterFailed)?;
+        let worked = spawn_blocking(move || work(&mut writer).map(|()| writer)).await;
+        self.writer = Some(worked.unwrap_or(Err(Error::FileWriterFailed))?);
+        Ok(())
+    }
+}
+
+/// Continues at the last record. Any later start would leave a gap in the files that no reader could notice.
+fn checkpoint_without_savepoint(last_record: CommitTs) -> Checkpoint {
+    tracing::warn!(%last_record, "the savepoint is missing; continuing after the last record of the binlog files");
+    Checkpoint {
+        commit_ts: last_record.ts().prev().into(),
+        schema_version: SchemaVersion(0),
+        consistent: false,
+    }
+}
