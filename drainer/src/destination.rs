@@ -1,9 +1,9 @@
 //! Reads the destination from `[syncer.to]`: address, account and session settings.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use binlog_sink::MySqlDestination;
+use binlog_sink::{FileDestination, MySqlDestination};
 use binlog_types::parse_retention;
 
 use crate::settings::refuse;
@@ -44,35 +44,57 @@ const SQL_MODES: [&str; 28] = [
 /// The default of the original, the Go version of TiDB Binlog.
 const DEFAULT_READ_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// Where the drainer writes.
+#[derive(Clone, Debug)]
+pub(crate) enum Output {
+    Database(Box<binlog_sink::Destination>),
+    Files(FileDestination),
+}
+
 /// Parses the destination's settings. `has_event_rules` is true if event rules are configured, which may skip DDLs.
 pub(crate) fn parse(
     syncer: &Syncer,
+    data_dir: &Path,
     has_event_rules: bool,
     env: &impl Fn(&str) -> Option<String>,
-) -> Result<binlog_sink::Destination, Error> {
+) -> Result<Output, Error> {
     let to = &syncer.to;
-    match syncer.db_type.as_str() {
-        "mysql" | "tidb" => parse_mysql(syncer, has_event_rules, env).map(binlog_sink::Destination::MySql),
+    let database = match syncer.db_type.as_str() {
+        "mysql" | "tidb" => binlog_sink::Destination::MySql(parse_mysql(syncer, has_event_rules, env)?),
         "sqlite" if to.path.is_empty() => {
-            refuse("db-type is sqlite, but no file is named: set -dest-path, or path in [syncer.to]")
+            return refuse("db-type is sqlite, but no file is named: set -dest-path, or path in [syncer.to]");
         }
-        "sqlite" => Ok(binlog_sink::Destination::Sqlite(PathBuf::from(&to.path))),
-        other => refuse_type(other),
-    }
+        "sqlite" => binlog_sink::Destination::Sqlite(PathBuf::from(&to.path)),
+        "file" | "pb" => return parse_files(to, data_dir).map(Output::Files),
+        other => return refuse_type(other),
+    };
+    Ok(Output::Database(Box::new(database)))
 }
 
 fn refuse_type<T>(db_type: &str) -> Result<T, Error> {
     refuse(match db_type {
-        "file" | "pb" | "kafka" | "oracle" | "flash" => {
-            format!("db-type {db_type} is not supported yet; use mysql, tidb or sqlite")
+        "kafka" | "oracle" | "flash" => {
+            format!("db-type {db_type} is not supported yet; use mysql, tidb, sqlite or file")
         }
-        other => format!("unknown db-type {other:?}; use mysql, tidb or sqlite"),
+        other => format!("unknown db-type {other:?}; use mysql, tidb, sqlite or file"),
     })
 }
 
 /// Refuses an unsupported db-type before the settings that belong to it are checked.
 pub(crate) fn check_type(db_type: &str) -> Result<(), Error> {
-    if matches!(db_type, "mysql" | "tidb" | "sqlite") { Ok(()) } else { refuse_type(db_type) }
+    if matches!(db_type, "mysql" | "tidb" | "sqlite" | "file" | "pb") { Ok(()) } else { refuse_type(db_type) }
+}
+
+fn parse_files(to: &Destination, data_dir: &Path) -> Result<FileDestination, Error> {
+    if to.dir.contains("://") {
+        return refuse("dir in [syncer.to] must be a local directory; object storage is not supported yet");
+    }
+    let days = u64::try_from(to.retention_time).ok().filter(|days| *days > 0);
+    Ok(FileDestination {
+        dir: if to.dir.is_empty() { data_dir.to_owned() } else { PathBuf::from(&to.dir) },
+        savepoint: data_dir.join("savepoint"),
+        retention: days.map(|days| Duration::from_secs(days.saturating_mul(24 * 3600))),
+    })
 }
 
 fn parse_mysql(

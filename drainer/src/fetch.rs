@@ -11,6 +11,7 @@ use tokio::sync::mpsc;
 
 use crate::Error;
 use crate::context::{Context, NewMembers};
+use crate::destination::Output;
 use crate::reader_state::ReaderStateFile;
 
 /// Runs until the drainer stops, or until the stream fails. Dropping the sender tells the applying task that
@@ -73,7 +74,8 @@ async fn fetch(
         observer: Some(context.metrics.receive_observer()),
         skipped_commits: context.skipped_commits.clone(),
         // With one worker, a transaction is applied as a whole, so it has to be in memory as a whole.
-        spool_dir: (settings.workers > 1).then(|| settings.data_dir.clone()),
+        spool_dir: (settings.workers > 1 || matches!(settings.destination, Output::Files(_)))
+            .then(|| settings.data_dir.clone()),
         ..StreamOptions::default()
     };
     let event_filter = settings.event_filter.clone().into_filter();

@@ -76,10 +76,21 @@ const SOURCE: Group = Group::new(
 const DESTINATION: Group = Group::new(
     "Destination",
     &[
-        Flag::text("dest-db-type", "TYPE", "mysql (also for MariaDB), tidb or sqlite.")
+        Flag::text("dest-db-type", "TYPE", "mysql (also for MariaDB), tidb, sqlite or file.")
             .key("syncer.db-type")
             .default("mysql"),
         Flag::text("dest-path", "FILE", "The SQLite file, for -dest-db-type sqlite.").key("syncer.to.path"),
+        Flag::text(
+            "dest-dir",
+            "DIR",
+            "The directory of the binlog files, for -dest-db-type file. Default: the data directory.",
+        )
+        .key("syncer.to.dir"),
+        Flag::in_file(
+            "syncer.to.retention-time",
+            "DAYS",
+            "Delete binlog files this long after their last write. Default: never.",
+        ),
         Flag::integer("c", "N", "Connections that write in parallel.")
             .key("syncer.worker-count")
             .default("16"),
@@ -272,15 +283,13 @@ const HTTP: Group = Group::new(
 
 const NOT_SUPPORTED: Group = Group {
     title: "Not supported yet",
-    note: "Relay logs, files, Kafka and Oracle. The drainer refuses settings that ask for them:",
+    note: "Relay logs, Kafka and Oracle. The drainer refuses settings that ask for them:",
     names_only: true,
     flags: &[
         Flag::text("relay-log-dir", "DIR", "Refused.").key("syncer.relay.log-dir"),
         Flag::integer("relay-max-file-size", "BYTES", "For -relay-log-dir.")
             .key("syncer.relay.max-file-size")
             .default("10485760"),
-        Flag::in_file("syncer.to.dir", "DIR", "For files."),
-        Flag::in_file("syncer.to.retention-time", "DAYS", "For files."),
         Flag::in_file("syncer.to.zookeeper-addrs", "HOST:PORT,…", "For Kafka."),
         Flag::in_file("syncer.to.kafka-addrs", "HOST:PORT,…", "For Kafka."),
         Flag::in_file("syncer.to.kafka-version", "VERSION", "For Kafka."),

@@ -1,4 +1,4 @@
-//! The drainer: replicates the merged stream of all pumps into a database.
+//! The drainer: replicates the merged stream of all pumps into a database, or into binlog files.
 //!
 //! ```text
 //! registry ──► pump_discovery ──pumps──► fetch ──batches of events──► apply ──► sink

@@ -17,8 +17,10 @@ use tokio_util::sync::CancellationToken;
 use crate::apply::Applier;
 use crate::cluster::Cluster;
 use crate::context::Context;
+use crate::destination::Output;
 use crate::metrics::Metrics;
 use crate::reader_state::ReaderStateFile;
+use crate::settings::Settings;
 use crate::{Config, Error, action_log, fetch, pump_discovery, registrar, serve};
 
 /// How many decoded batches may wait between the fetching and the applying task. The memory budget limits
@@ -90,7 +92,7 @@ struct Claims {
     /// Cancelled when the drainer writes nothing more. Then another process may take the name.
     release_name: CancellationToken,
     /// Held until the drainer has stopped.
-    _data_dir: DirLock,
+    _directories: Vec<DirLock>,
 }
 
 type TaskHandle = JoinHandle<Result<(), Error>>;
@@ -102,7 +104,7 @@ impl Drainer {
     /// When the drainer cannot start.
     pub async fn start(config: Config) -> Result<Self, Error> {
         let mut settings = config.check(|name| std::env::var(name).ok())?;
-        let data_dir = DirLock::take(&settings.data_dir)?;
+        let directories = lock_directories(&settings)?;
         let (listener, addr) = listen(&settings.addr).await?;
         for address in [&mut settings.addr, &mut settings.advertise_addr] {
             if address.port == 0 {
@@ -133,7 +135,7 @@ impl Drainer {
         let lease = registrar::claim_name(&context).await.map_err(Error::cluster("take this node's name"))?;
         let release_name = CancellationToken::new();
         let name_renewal = tokio::spawn(registrar::hold_name(release_name.clone(), lease));
-        let claims = Claims { name_renewal, release_name, _data_dir: data_dir };
+        let claims = Claims { name_renewal, release_name, _directories: directories };
         // Read the checkpoint only after taking the name. Until then, another drainer with this name may
         // change it.
         let (sink, checkpoint) = match open_sink(&context).await {
@@ -326,6 +328,17 @@ fn task_error(name: &'static str, result: Result<Result<(), Error>, JoinError>) 
     }
 }
 
+/// Locks the data directory, and the directory of binlog files if that is another one.
+fn lock_directories(settings: &Settings) -> Result<Vec<DirLock>, Error> {
+    let mut locks = vec![DirLock::take(&settings.data_dir)?];
+    if let Output::Files(files) = &settings.destination
+        && files.dir.canonicalize().ok() != settings.data_dir.canonicalize().ok()
+    {
+        locks.push(DirLock::take(&files.dir)?);
+    }
+    Ok(locks)
+}
+
 async fn listen(addr: &HostPort) -> Result<(TcpListener, SocketAddr), Error> {
     // An empty host means every address, as in Go programs.
     let text = if addr.host.is_empty() { format!("0.0.0.0{addr}") } else { addr.to_string() };
@@ -356,7 +369,11 @@ async fn open_sink(context: &Context) -> Result<(Sink, Option<Checkpoint>), Erro
         recycle_bin: settings.recycle_bin.clone(),
         source_compares_bytes: cluster.compares_bytes,
     };
-    let sink = Sink::open(&settings.destination, options).await.map_err(Error::DestinationUnavailable)?;
+    let sink = match &settings.destination {
+        Output::Database(database) => Sink::open(database, options).await,
+        Output::Files(files) => Sink::open_files(files.clone()).await,
+    };
+    let sink = sink.map_err(Error::DestinationUnavailable)?;
     let checkpoint = sink.checkpoint().await.map_err(Error::DestinationUnavailable)?;
     if let Some(checkpoint) = &checkpoint {
         context.set_checkpoint(checkpoint.commit_ts);

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use binlog_catalog::{TableFilter, UnknownDdlPolicy};
 use binlog_cli::{HostPort, HttpGuard, default_ip_address, normalize_pd_urls};
-use binlog_sink::{Destination, LoopbackMarks, MySqlDestination, RecycleBin};
+use binlog_sink::{LoopbackMarks, MySqlDestination, RecycleBin};
 use binlog_types::{CommitTs, NodeId, TlsConfig, capped_seconds, parse_retention};
 
-use crate::destination;
+use crate::destination::{self, Output};
 use crate::event_filter::EventFilterSettings;
 use crate::event_rules::EventRules;
 use crate::reader_state::AcceptSettings;
@@ -31,7 +31,7 @@ pub(crate) struct Settings {
     pub(crate) initial_commit_ts: Option<CommitTs>,
     pub(crate) synced_after: Duration,
     pub(crate) memory_budget: usize,
-    pub(crate) destination: Destination,
+    pub(crate) destination: Output,
     pub(crate) workers: usize,
     pub(crate) batch_rows: usize,
     pub(crate) checkpoint_schema: String,
@@ -101,11 +101,11 @@ impl Config {
         let event_rules =
             EventRules::new(&syncer.table_migrate_rule, &syncer.binlog_filter_rule, syncer.case_sensitive)
                 .map_err(Error::Config)?;
+        let data_dir = PathBuf::from(if self.data_dir.is_empty() { "data.drainer" } else { &self.data_dir });
         Ok(Settings {
             node_id,
             addr,
             advertise_addr,
-            data_dir: PathBuf::from(if self.data_dir.is_empty() { "data.drainer" } else { &self.data_dir }),
             detect_interval: capped_seconds(match self.detect_interval {
                 0 => 5,
                 interval => non_negative("detect-interval", interval)?,
@@ -120,7 +120,8 @@ impl Config {
                 non_negative("synced-check-time", self.synced_check_time)?.saturating_mul(60),
             ),
             memory_budget: usize::try_from(self.memory_budget.0).unwrap_or(usize::MAX).max(1 << 20),
-            destination: destination::parse(syncer, !event_rules.is_empty(), &env)?,
+            destination: destination::parse(syncer, &data_dir, !event_rules.is_empty(), &env)?,
+            data_dir,
             workers: if is_parallel { workers } else { 1 },
             batch_rows: positive("txn-batch", syncer.txn_batch)?,
             checkpoint_schema: match syncer.to.checkpoint.schema.as_str() {
@@ -241,12 +242,15 @@ mod tests {
         config.check(|name| (name == "MYSQL_PORT").then(|| "4000".to_owned()))
     }
 
+    fn mysql_of(settings: &Settings) -> MySqlDestination {
+        let Output::Database(database) = &settings.destination else { panic!("mysql is the default") };
+        let binlog_sink::Destination::MySql(mysql) = &**database else { panic!("mysql is the default") };
+        mysql.clone()
+    }
+
     #[test]
     fn the_environment_fills_in_a_missing_destination() {
-        let Destination::MySql(mysql) = config(|c| c.syncer.to.user = "me".to_owned()).unwrap().destination
-        else {
-            panic!("mysql is the default");
-        };
+        let mysql = mysql_of(&config(|c| c.syncer.to.user = "me".to_owned()).unwrap());
         assert_eq!((mysql.host.as_str(), mysql.port, mysql.user.as_str()), ("localhost", 4000, "me"));
     }
 
@@ -302,7 +306,7 @@ mod tests {
             c.syncer.sql_mode = Some("ansi_quotes,STRICT_TRANS_TABLES".to_owned());
         })
         .unwrap();
-        let Destination::MySql(mysql) = &settings.destination else { panic!("mysql is the default") };
+        let mysql = mysql_of(&settings);
         assert_eq!(mysql.password, "s3cret");
         assert_eq!(mysql.session_variables, [("tidb_enable_1pc".to_owned(), "1".to_owned())]);
         assert_eq!(mysql.extra_sql_modes, ["ANSI_QUOTES", "STRICT_TRANS_TABLES"]);
@@ -321,10 +325,7 @@ mod tests {
 
     #[test]
     fn strict_mode_is_the_default_if_ddls_are_skipped() {
-        let modes = |change: fn(&mut Config)| match config(change).unwrap().destination {
-            Destination::MySql(mysql) => mysql.extra_sql_modes,
-            Destination::Sqlite(_) => panic!("mysql is the default"),
-        };
+        let modes = |change: fn(&mut Config)| mysql_of(&config(change).unwrap()).extra_sql_modes;
         assert!(modes(|_| {}).is_empty());
         assert_eq!(modes(|c| c.syncer.sync_ddl = false), ["STRICT_TRANS_TABLES"]);
         assert!(modes(|c| (c.syncer.sync_ddl, c.syncer.to.sync_mode) = (false, 2)).is_empty());

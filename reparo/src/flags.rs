@@ -9,14 +9,14 @@ pub(crate) const SOURCE: Group = Group::new(
             "from",
             "WHERE",
             "pd://HOST:PORT: all pumps that are registered in this PD. tikv://HOST:PORT, also with the address of PD: the last minutes from TiKV itself, \
-             without any pump. A directory: the data of a stopped pump, an embedded cluster, or the binlog files of an \
-             original drainer. Repeat it to add the data of a dead pump to those that run.",
+             without any pump. A directory: the data of a stopped pump, an embedded cluster, or the binlog files of a \
+             drainer. Repeat it to add the data of a dead pump to those that run.",
         )
         .repeatable(),
         Flag::text(
             "archive-timezone",
             "ZONE",
-            "The time zone of the host whose drainer wrote the binlog files. They have TIMESTAMPs in this zone. Default: the zone of this machine.",
+            "The time zone of the host whose original drainer wrote the binlog files. They have TIMESTAMPs in this zone. Default: the zone of this machine.",
         ),
         Flag::text(
             "temp-dir",
