@@ -14,6 +14,7 @@ mod common_flags;
 mod crashes;
 mod equal_commit_ts;
 mod equivalent_flags;
+mod file_output;
 mod full_backup;
 mod large_transactions;
 mod live_database;

@@ -1,0 +1,98 @@
+//! Lets our drainer write binlog files, and compares them with those of the original drainer.
+
+use std::path::Path;
+use std::time::Duration;
+
+use binlog_archive::Archive;
+use binlog_e2e::{System, program};
+use binlog_proto::pb_binlog::{Binlog, Column};
+use binlog_testkit::{Mariadb, Process, Replayer, assert_same, fixtures};
+use binlog_types::{CommitTs, Range, Ts};
+use prost::Message as _;
+
+use crate::captures::shown_by_mariadb;
+use crate::change_feed::{LIMIT, capturing, contents, point};
+use crate::support::{Reparo, dump, last_commit_ts};
+
+/// The original also writes the values of virtual columns for these tables.
+const WITH_VIRTUAL_COLUMNS: [&str; 2] = ["gens", "jgen"];
+
+/// The records, without what only one of the two drainers writes.
+fn records(dir: &Path) -> Vec<Binlog> {
+    let mut records =
+        Archive::open(dir).unwrap().records(Range { after: CommitTs::ZERO, through: CommitTs::MAX });
+    let mut found = Vec::new();
+    while let Some((_, _, mut binlog)) = records.next().unwrap() {
+        binlog.has_details = None;
+        if let Some(data) = &mut binlog.dml_data {
+            data.events.retain(|event| !WITH_VIRTUAL_COLUMNS.contains(&event.table_name()));
+        }
+        for column in
+            binlog.dml_data.iter_mut().flat_map(|data| &mut data.events).flat_map(|event| &mut event.row)
+        {
+            *column =
+                Column { flags: None, ..Column::decode(column.clone()).unwrap() }.encode_to_vec().into();
+        }
+        found.push(binlog);
+    }
+    found.retain(|binlog| binlog.dml_data.as_ref().is_none_or(|data| !data.events.is_empty()));
+    found.retain(|binlog| !String::from_utf8_lossy(binlog.ddl_query()).contains("`sys`"));
+    found
+}
+
+async fn assert_written_as_by_the_original(fixture: &str, pumps: usize) {
+    let mut system = System::start(fixture, pumps).unwrap();
+    Replayer::fixture(fixture, &system.hosts()).unwrap().run_all(Some(&system.cluster)).await.unwrap();
+    let (ours, theirs) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    system.start_drainer_to_files(ours.path()).unwrap();
+    system.wait_for_savepoint(last_commit_ts(fixture), LIMIT).unwrap();
+    fixtures::unpack_drainer_files(fixture, theirs.path()).unwrap();
+    let (ours, theirs) = (records(ours.path()), records(theirs.path()));
+    assert_eq!(ours.len(), theirs.len(), "{fixture}");
+    for (ours, theirs) in ours.iter().zip(&theirs) {
+        assert_eq!(ours, theirs, "{fixture}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_records_are_those_of_the_original() {
+    assert_written_as_by_the_original("seed", 1).await;
+    assert_written_as_by_the_original("txn", 3).await;
+    assert_written_as_by_the_original("types", 1).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn files_of_a_drainer_that_is_killed_again_and_again_restore_the_source() {
+    let (mut system, files) = (capturing("txn", 1), tempfile::tempdir().unwrap());
+    let (loaded, end) = (point("txn", "loaded"), point("txn", "end"));
+    for step in 0..8 {
+        system.start_drainer_to_files(files.path()).unwrap();
+        system.cluster.play_until(Ts::new(loaded.raw() + (end.raw() - loaded.raw()) / 8 * step));
+        std::thread::sleep(Duration::from_millis(200 * step));
+        system.kill_drainer();
+    }
+    system.start_drainer_to_files(files.path()).unwrap();
+    system.cluster.play_until(Ts::MAX);
+    system.wait_for_savepoint(end.raw(), LIMIT).unwrap();
+    for pair in records(files.path()).windows(2) {
+        let has_ddl = pair.iter().any(|binlog| binlog.ddl_query.is_some());
+        assert!(pair[0].commit_ts < pair[1].commit_ts || has_ddl && pair[0] != pair[1], "{pair:?}");
+    }
+
+    let server = Mariadb::start().unwrap();
+    Reparo::into(&server).run(None, &[&format!("-data-dir={}", files.path().display())]).unwrap();
+    assert_same(
+        &contents("txn", "end"),
+        &dump(&server, &["bank".into(), "churn".into()]),
+        &shown_by_mariadb(),
+    );
+
+    let data_dir = tempfile::tempdir().unwrap();
+    let directories = [("-data-dir", data_dir.path()), ("-dest-dir", files.path())];
+    let args = directories.map(|(flag, dir)| format!("{flag}={}", dir.display()));
+    let mut second =
+        Process::start(program("drainer"), args.iter().map(String::as_str).chain(["-dest-db-type=file"]))
+            .unwrap();
+    assert!(!second.wait(LIMIT).unwrap().success());
+    assert!(second.output().contains("already locked"), "{}", second.output());
+}
