@@ -13,6 +13,11 @@ pub(super) fn sqlite(session: &mut Session) -> anyhow::Result<Report> {
     run(session, "drain-sqlite", &Destination::sqlite(folder.path()), drain::replicate)
 }
 
+pub(super) fn file(session: &mut Session) -> anyhow::Result<Report> {
+    let folder = tempfile::tempdir_in(session.create_dir("files")?)?;
+    run(session, "drain-file", &Destination::BinlogFiles(folder.path().to_owned()), drain::replicate)
+}
+
 pub(super) fn restore(session: &mut Session) -> anyhow::Result<Report> {
     run(session, "restore-mysql", &Destination::mariadb()?, drain::restore)
 }

@@ -87,6 +87,8 @@ const BENCHMARKS: &[Benchmark] = &[
         about: "a drainer replicates --num rows, or --fixture, into a private MariaDB; then a raw loader inserts the same rows" },
     Benchmark { name: "drain-sqlite", run: drain::sqlite, baseline: None,
         about: "like drain-mysql, into an SQLite file" },
+    Benchmark { name: "drain-file", run: drain::file, baseline: None,
+        about: "like drain-mysql, into binlog files; the raw loader writes and syncs as many bytes" },
     Benchmark { name: "restore-mysql", run: drain::restore, baseline: None,
         about: "like drain-mysql, but reparo restores the rows" },
     Benchmark { name: "restore-net", run: drain::restore_net, baseline: None,

@@ -7,13 +7,15 @@ use binlog_testkit::{Mariadb, SqlServer};
 /// Connections of the drainer, of reparo and of the raw loader.
 pub(super) const CONNECTIONS: usize = 16;
 
-/// An empty database.
+/// An empty database or directory.
 #[derive(Debug)]
 pub(crate) enum Destination {
     /// A private server.
     Server(Box<SqlServer>),
     /// An SQLite file.
     File(PathBuf),
+    /// A directory for binlog files.
+    BinlogFiles(PathBuf),
 }
 
 impl Destination {
@@ -39,7 +41,13 @@ impl Destination {
             Destination::Server(server) => {
                 Ok(Some(std::fs::read_to_string(server.folder().join("pid"))?.trim().parse()?))
             }
-            Destination::File(_) => Ok(None),
+            Destination::File(_) | Destination::BinlogFiles(_) => Ok(None),
         }
+    }
+
+    /// The total size of the binlog files; 0 for a database.
+    pub(super) fn file_bytes(&self) -> anyhow::Result<u64> {
+        let Destination::BinlogFiles(dir) = self else { return Ok(0) };
+        std::fs::read_dir(dir)?.map(|entry| Ok(entry?.metadata()?.len())).sum()
     }
 }

@@ -63,6 +63,8 @@ struct PhaseUsage {
     /// Of this process: the pump, and the drainer or reparo.
     cpu: f64,
     server_cpu: f64,
+    /// How much the binlog files have grown.
+    file_bytes: u64,
 }
 
 impl PhaseUsage {
@@ -88,7 +90,12 @@ impl PhaseMeter {
     fn usage(&self) -> anyhow::Result<PhaseUsage> {
         let elapsed = self.begun.elapsed();
         let (cpu, server_cpu) = Self::cpu(self.server)?;
-        Ok(PhaseUsage { elapsed, cpu: cpu - self.cpu, server_cpu: server_cpu - self.server_cpu })
+        Ok(PhaseUsage {
+            elapsed,
+            cpu: cpu - self.cpu,
+            server_cpu: server_cpu - self.server_cpu,
+            file_bytes: 0,
+        })
     }
 
     fn cpu(server: Option<u32>) -> anyhow::Result<(f64, f64)> {
@@ -103,13 +110,16 @@ pub(crate) fn replicate(work: Work, batch: usize, destination: &Destination) -> 
         let drainer = binlog_drainer::Drainer::start(site.drainer(destination, batch)).await?;
         let mut usages = [PhaseUsage::default(); 3];
         for ((end, phase), usage) in ends.each().into_iter().zip(phases).zip(&mut usages) {
+            let bytes_before = destination.file_bytes()?;
             site.write_phase(phase).await?;
             let meter = PhaseMeter::start(destination.server_pid()?)?;
-            while drainer.applied_through() < end {
+            // Binlog files are synced only for a checkpoint.
+            let is_files = matches!(destination, Destination::BinlogFiles(_));
+            while if is_files { drainer.checkpoint() } else { drainer.applied_through() } < end {
                 anyhow::ensure!(meter.begun.elapsed() < PHASE_LIMIT, "stuck: {}", drainer.waits_for());
                 tokio::time::sleep(Duration::from_millis(2)).await;
             }
-            *usage = meter.usage()?;
+            *usage = PhaseUsage { file_bytes: destination.file_bytes()? - bytes_before, ..meter.usage()? };
         }
         drainer.run_until(std::future::ready(())).await?;
         Ok(usages)
@@ -151,11 +161,14 @@ fn measure(
         let raw_rows_per_second = match destination {
             Destination::Server(server) => raw::mysql(server, batch, destination::CONNECTIONS).await?,
             Destination::File(path) => raw::sqlite(path, batch).await?,
+            Destination::BinlogFiles(dir) => {
+                size.bulk_rows as f64 / raw::file(dir, bulk.file_bytes)?.as_secs_f64()
+            }
         };
         Ok(Outcome {
             bulk,
             bulk_rows: size.bulk_rows,
-            bulk_bytes: size.bulk_bytes,
+            bulk_bytes: if bulk.file_bytes > 0 { bulk.file_bytes } else { size.bulk_bytes },
             raw_rows_per_second,
             small_transactions_per_second: size.small_transactions as f64 / small.seconds(),
             small_rows_per_second: size.small_rows as f64 / small.seconds(),

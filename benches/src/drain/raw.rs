@@ -1,15 +1,27 @@
-//! The raw loader: sends ready-made multi-row INSERTs, as fast as the database accepts them.
+//! The raw loader: sends ready-made multi-row INSERTs, as fast as the database accepts them. Or writes a plain file.
 
 use std::collections::VecDeque;
+use std::io::Write as _;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use binlog_testkit::SqlServer;
 use sqlx::mysql::{MySqlConnectOptions, MySqlConnection, MySqlSslMode};
 use sqlx::sqlite::{SqliteConnectOptions, SqliteJournalMode, SqliteSynchronous};
 use sqlx::{AssertSqlSafe, ConnectOptions as _, Connection as _, Row as _};
+
+/// Writes `bytes` bytes to a new file in `dir`, and syncs it once. Returns how long that took.
+pub(super) fn file(dir: &Path, bytes: u64) -> anyhow::Result<Duration> {
+    let (piece, mut file) = (vec![b'x'; 1 << 20], tempfile::tempfile_in(dir)?);
+    let begun = Instant::now();
+    for written in (0..bytes).step_by(piece.len()) {
+        file.write_all(&piece[..piece.len().min((bytes - written) as usize)])?;
+    }
+    file.sync_data()?;
+    Ok(begun.elapsed())
+}
 
 /// Copies the rows of `sb.bulk` into a new table with the same definition. Returns the rows per second.
 pub(super) async fn mysql(server: &SqlServer, batch: usize, connections: usize) -> anyhow::Result<f64> {

@@ -192,6 +192,10 @@ impl Site {
                 config.syncer.db_type = "sqlite".to_owned();
                 to.path = text(path);
             }
+            Destination::BinlogFiles(dir) => {
+                config.syncer.db_type = "file".to_owned();
+                to.dir = text(dir);
+            }
         }
         config
     }
