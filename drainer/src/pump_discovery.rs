@@ -100,7 +100,7 @@ fn warn_unreachable_pump(context: &Context, warned_at: &mut Option<Instant>) {
     }
     *warned_at = Some(Instant::now());
     if slowest.is_replica {
-        tracing::warn!(pump = %slowest.id, host = slowest.host, why = slowest.activity, "a pump that captures does not answer; replication continues if another one does");
+        tracing::warn!(pump = %slowest.id, host = slowest.host, why = slowest.activity, "a pump that captures does not answer; replication waits for it only where the other pumps lack binlogs");
         return;
     }
     tracing::warn!(

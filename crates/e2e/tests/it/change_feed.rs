@@ -113,6 +113,8 @@ async fn a_drainer_continues_while_replicas_are_killed_in_turns() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("drained.db");
     system.start_file_drainer(&file).unwrap();
+    // A drainer without a checkpoint needs all replicas, because any of them may have the oldest records.
+    system.wait_until(1, LIMIT, || file_checkpoint(&file)).unwrap();
     for (round, to) in ["writing", "large", "store", "killed_after_commit"].into_iter().enumerate() {
         let at = point("regions", to);
         system.cluster.play_until(at.minus_millis(2000));
