@@ -70,7 +70,7 @@ impl SqlRows {
                 None => return Err(cut_off()),
                 Some(b';') => {
                     self.take()?;
-                    self.read_setting(&String::from_utf8_lossy(&head))?;
+                    self.read_other_statement(&String::from_utf8_lossy(&head))?;
                     return Ok(true);
                 }
                 Some(b'(') => {
@@ -135,7 +135,7 @@ impl SqlRows {
 
     /// Handles a statement other than INSERT, and records any time zone that it sets. Rejects statements that could
     /// change rows, because reparo does not run them.
-    fn read_setting(&mut self, statement: &str) -> io::Result<()> {
+    fn read_other_statement(&mut self, statement: &str) -> io::Result<()> {
         let words: Vec<Token<'_>> = tokens(statement).collect();
         let Some(first) = words.first() else { return Ok(()) };
         let harmless = ["set", "lock", "unlock", "begin", "start", "commit", "alter"];

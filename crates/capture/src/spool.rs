@@ -10,7 +10,7 @@ use binlog_types::{CommitTs, RecordId, StartTs};
 
 use crate::change::{Change, Images};
 
-/// A temporary file with many runs. The system deletes it after the last of them is dropped, even after a crash.
+/// A temporary file with several sorted sequences of changes. The system deletes it after the last of them is dropped, even after a crash.
 #[derive(Debug)]
 pub(crate) struct SpoolFile {
     file: Arc<File>,

@@ -11,7 +11,7 @@ use tonic::{Request as Call, Response, Status};
 
 use crate::coverage::Request;
 use binlog_proto::cdcpb::change_data_client::ChangeDataClient;
-use binlog_proto::cdcpb::change_data_request::{Deregister, Register, Request as Kind};
+use binlog_proto::cdcpb::change_data_request::{Deregister, Register, Request as RequestKind};
 use binlog_proto::cdcpb::{ChangeDataEvent, ChangeDataRequest, ExtraOp, Header};
 
 /// TiKV asks for TiCDC's version. From 4.0.8 on, it sends one resolved timestamp for many regions.
@@ -36,7 +36,7 @@ pub struct StoreStream {
 }
 
 impl StoreStream {
-    /// Opens a stream to a store. Returns at once. If the store cannot be reached, the returned messages end with the error.
+    /// Opens a stream to a store. Returns at once. If the store cannot be reached, the returned stream yields the error and ends.
     pub fn open(
         channel: impl Future<Output = Result<Channel, Status>> + Send + 'static,
         cluster: ClusterId,
@@ -73,7 +73,7 @@ impl StoreStream {
             end_key: request.range.end.clone(),
             request_id: request.request_id,
             extra_op: ExtraOp::ReadOldValue as i32,
-            request: Some(Kind::Register(Register {})),
+            request: Some(RequestKind::Register(Register {})),
             ..ChangeDataRequest::default()
         });
     }
@@ -87,7 +87,7 @@ impl StoreStream {
         self.send(ChangeDataRequest {
             region_id: region,
             request_id,
-            request: Some(Kind::Deregister(Deregister {})),
+            request: Some(RequestKind::Deregister(Deregister {})),
             ..ChangeDataRequest::default()
         });
         true
@@ -95,7 +95,7 @@ impl StoreStream {
 
     fn send(&self, request: ChangeDataRequest) {
         let header = Header { cluster_id: self.cluster.0, ticdc_version: TICDC_VERSION.to_owned() };
-        // If the stream has ended, its messages have ended with the reason.
+        // Ignore a failed send: the stream of messages reports why it has ended.
         let _ = self.requests.send(ChangeDataRequest { header: Some(header), ..request });
     }
 }

@@ -229,7 +229,7 @@ mod tests {
         let replayer = Replayer::fixture("seed", &[pump.host()]).unwrap().concurrency(8);
         let half = replayer.len() / 2;
         replayer.run(0..half, Some(&cluster)).await.unwrap();
-        let standing = cluster.now();
+        let ts_at_half = cluster.now();
         replayer.run(half..replayer.len(), Some(&cluster)).await.unwrap();
 
         let sent: Vec<Binlog> =
@@ -237,9 +237,12 @@ mod tests {
         let later = sent[half..].iter().filter(|binlog| binlog.tp() == BinlogType::Prewrite);
         let commit_of = |start| sent.iter().find(|b| b.start_ts == start && b.tp() == BinlogType::Commit);
         for binlog in later {
-            assert!(commit_of(binlog.start_ts).is_none_or(|commit| commit.commit_ts > standing.as_i64()));
+            assert!(commit_of(binlog.start_ts).is_none_or(|commit| commit.commit_ts > ts_at_half.as_i64()));
         }
-        assert!(cluster.now().physical() > standing.physical(), "in the end the clock counts again");
+        assert!(
+            cluster.now().physical() > ts_at_half.physical(),
+            "after the replay, timestamps follow the clock again"
+        );
 
         let seen = pump.state.lock().writes.clone();
         assert_eq!(seen.len(), replayer.len());

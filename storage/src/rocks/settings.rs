@@ -53,7 +53,7 @@ impl DbSettings {
         // The store has already compressed the large values.
         options.set_wal_compression_type(DBCompressionType::None);
         // RocksDB must never flush because of this limit: the store decides when to flush, and therefore when a
-        // write-ahead log can be deleted. The limit also bounds how much of a log file RocksDB preallocates.
+        // write-ahead log can be deleted. The limit also bounds the space that RocksDB preallocates for a WAL file.
         options.set_max_total_wal_size(64 << 30);
         options.set_max_background_jobs(4);
         // Only one thread writes batches, so turn off the optimisations for several writers.

@@ -14,7 +14,7 @@ const SILENT_AFTER: Duration = Duration::from_secs(60);
 /// Wait this long for an answer. A node answers at once, and then carries out the request.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 
-fn word(kind: NodeKind) -> &'static str {
+fn kind_name(kind: NodeKind) -> &'static str {
     match kind {
         NodeKind::Pump => "pump",
         NodeKind::Drainer => "drainer",
@@ -31,7 +31,7 @@ pub(super) async fn list(
     let mut nodes = registry.list_readable(kind).await?;
     nodes.sort_by(|a, b| a.node_id.cmp(&b.node_id));
     for node in nodes.iter().filter(|n| offline_too || n.state != NodeState::Offline) {
-        tracing::info!(r#type = word(kind), node = describe(node), "query node");
+        tracing::info!(r#type = kind_name(kind), node = describe(node), "query node");
         if let Some(seconds) = silent_for(node, clock.unix_millis()) {
             tracing::warn!(
                 NodeID = %node.node_id, seconds,
@@ -44,11 +44,11 @@ pub(super) async fn list(
 }
 
 /// Returns the age in seconds of a stale entry. `None` if the entry is fresh, or the node is not supposed to be
-/// running. The original's entries never expire, so a killed node still appears online.
+/// running. Entries never expire, so a killed node still appears online.
 fn silent_for(node: &NodeStatus, now_millis: u64) -> Option<u64> {
-    let works = matches!(node.state, NodeState::Online | NodeState::Pausing | NodeState::Closing);
+    let should_run = matches!(node.state, NodeState::Online | NodeState::Pausing | NodeState::Closing);
     let silence = now_millis.saturating_sub(Ts::new(u64::try_from(node.update_ts).unwrap_or(0)).physical());
-    (works && u128::from(silence) > SILENT_AFTER.as_millis()).then_some(silence / 1000)
+    (should_run && u128::from(silence) > SILENT_AFTER.as_millis()).then_some(silence / 1000)
 }
 
 /// Describes a node as the original does, because scripts read this text.
@@ -69,10 +69,12 @@ fn describe(node: &NodeStatus) -> String {
 async fn find(registry: &Registry, kind: NodeKind, id: &str) -> anyhow::Result<NodeStatus> {
     let node_id = NodeId::new(id)?;
     let found = registry.get(kind, &node_id).await?;
-    found.with_context(|| format!("key /tidb-binlog/v1/{}s/{id} in etcd not found", word(kind)))
+    found.with_context(|| format!("key /tidb-binlog/v1/{}s/{id} in etcd not found", kind_name(kind)))
 }
 
-/// Changes the state in the registry. The node does not learn of it. TiKV no longer keeps old versions for an offline pump.
+/// Changes the state in the registry. The node does not learn of it.
+///
+/// Setting a pump that captures offline also removes its service safe point.
 pub(super) async fn update(registry: &Registry, kind: NodeKind, config: &Config) -> anyhow::Result<()> {
     let mut node = find(registry, kind, &config.node_id).await?;
     node.state = match config.state.as_str() {

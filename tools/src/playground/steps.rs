@@ -87,7 +87,7 @@ pub(crate) async fn run(
     say("   In a TiDB, the script undo.sql now brings the rows back.")?;
 
     say("\n7. Restore to the moment before")?;
-    say("   Rows that went with a DROP cannot be undone, but restored:")?;
+    say("   A DROP cannot be undone, but you can restore the dropped rows:")?;
     bank.drop_database().await?;
     say(&format!("   DROP DATABASE {DATABASE};"))?;
     wait(nodes, &replica, &before, "the replica to lose the tables", Comparison::gone).await?;
@@ -104,7 +104,7 @@ pub(crate) async fn run(
     run_command(paths, &["binlogctl", "release", "-from", "cluster"]).await?;
     nodes.check()?;
     if !restored.equal() {
-        bail!("a restored table has other rows than were written");
+        bail!("the rows of a restored table differ from those that were written");
     }
     say("\nDone. The restored database has exactly the rows that were written before the accident.")
 }
@@ -119,7 +119,7 @@ async fn start_pumps(paths: &PlaygroundPaths, nodes: &mut Nodes) -> anyhow::Resu
         let args = [&["pump", "-node-id", &name, "-addr", address], &flags[..]].concat();
         show(&args)?;
         nodes.start(&name, &paths.executable, &args, &paths.dir)?;
-        // The first pump becomes the oracle, so the second one needs it.
+        // The first pump hands out the timestamps, so it must be online before the second starts.
         wait_online(paths, nodes, index + 1).await?;
     }
     Ok(())

@@ -210,7 +210,7 @@ async fn find_leader(
     let urls = members.join(",");
     let mut last_error = String::from("there is no address");
     for url in members.clone() {
-        let (grpc, answer) = match ask_members(&url, tls).await {
+        let (grpc, answer) = match fetch_member_list(&url, tls).await {
             Ok(answer) => answer,
             Err(error) => {
                 last_error = error.to_string();
@@ -245,7 +245,7 @@ async fn find_leader(
         }
         for leader_url in leader_urls {
             // Probe the leader: it may have died without the other members noticing yet.
-            match ask_members(&leader_url, tls).await {
+            match fetch_member_list(&leader_url, tls).await {
                 Ok((grpc, _)) => return Ok((cluster_id, Leader { url: leader_url, grpc })),
                 Err(error) => last_error = error.to_string(),
             }
@@ -254,7 +254,10 @@ async fn find_leader(
     Err(Error::NoPdLeader { urls, last_error })
 }
 
-async fn ask_members(url: &str, tls: Option<&Tls>) -> Result<(PdGrpcClient, GetMembersResponse), Error> {
+async fn fetch_member_list(
+    url: &str,
+    tls: Option<&Tls>,
+) -> Result<(PdGrpcClient, GetMembersResponse), Error> {
     let mut grpc = PdGrpcClient::new(channel(url, tls)?);
     let call = grpc.get_members(GetMembersRequest { header: None });
     let answer = timeout(CALL_TIMEOUT, call)

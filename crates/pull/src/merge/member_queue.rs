@@ -47,7 +47,7 @@ impl MemberQueue {
     }
 
     /// The position up to which this replica has sent all records after `position`.
-    pub(super) fn complete_after(&self, position: RecordId) -> RecordId {
+    pub(super) fn gapless_through(&self, position: RecordId) -> RecordId {
         let later_gaps = self.gaps.iter().filter(|gap| RecordId::last_at(gap.range.through) > position);
         later_gaps.map(|gap| RecordId::last_at(gap.range.after)).fold(self.received_through, Ord::min)
     }

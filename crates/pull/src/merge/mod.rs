@@ -3,8 +3,8 @@
 //! Each member, a pump, reports the position up to which it has sent all its records. The merge returns records up to the lowest of these
 //! positions.
 //!
-//! Pumps that capture from TiKV are replicas. Each has all transactions, except in its gaps. So the stream goes as far
-//! as the furthest one, and each fills the gaps of the others. A record comes from the replica that sends it first.
+//! Pumps that capture from TiKV are replicas. Each has all transactions, except in its gaps. So the stream follows the replica
+//! that is furthest ahead. Records that one replica lacks come from another. A record comes from the replica that sends it first.
 //!
 //! **Invariant:** each record has a higher id than the one returned before it. The merge drops a record only if another pump sent the same
 //! transaction.
@@ -144,8 +144,9 @@ impl Merge {
 
     /// The position up to which the members have sent everything. None: there are no members.
     fn returnable_through(&self) -> Option<RecordId> {
-        let sharing = self.members.values().filter(|member| member.is_live && !member.is_replica);
-        let lowest = sharing.map(|member| member.received_through).chain(self.replicas_through()).min()?;
+        let non_replicas = self.members.values().filter(|member| member.is_live && !member.is_replica);
+        let lowest =
+            non_replicas.map(|member| member.received_through).chain(self.replicas_through()).min()?;
         Some(self.through.map_or(lowest, |through| lowest.min(RecordId::last_at(through))))
     }
 
@@ -196,7 +197,7 @@ impl Merge {
         after
     }
 
-    /// Notes where a replica lacks records. Call this before its position passes them.
+    /// Notes where a replica lacks records. Call this before `add_records` moves its position past the gaps.
     pub(crate) fn add_gaps(&mut self, id: &NodeId, gaps: Vec<Gap>) {
         let position = self.position();
         if let Some(member) = self.members.get_mut(id) {
@@ -216,14 +217,14 @@ impl Merge {
         let mut position = self.returned_through;
         loop {
             let replicas = self.members.values().filter(|member| member.is_replica);
-            match replicas.map(|member| member.complete_after(position)).max() {
+            match replicas.map(|member| member.gapless_through(position)).max() {
                 Some(next) if next > position => position = next,
                 _ => return Some(position),
             }
         }
     }
 
-    /// Returns the gap that stops the stream, because every live replica has it. Names the replica whose gap ends first.
+    /// If all live replicas lack the next records, returns that gap. Names the replica whose gap ends first.
     ///
     /// A replica that is down may still have the records. So the stream waits for it.
     pub(crate) fn gap_of_all_replicas(&self) -> Option<(NodeId, Gap)> {

@@ -19,7 +19,8 @@ use crate::settings::RangeSettings;
 /// The name of the temporary store's pump.
 pub(super) const NODE_NAME: &str = "reparo-from-tikv";
 const SERVICE: &str = "reparo-tikv";
-/// How long TiKV keeps its old versions after the last renewal. The next command usually needs them, too.
+/// How long TiKV keeps its old versions after the last renewal. The user's next reparo command usually
+/// reads the same range.
 const KEEP_FOR: Duration = Duration::from_secs(1800);
 const RENEW_INTERVAL: Duration = Duration::from_secs(60);
 /// How often to tell the user how far the capture is.
@@ -60,7 +61,7 @@ pub(super) async fn capture_range(settings: &RangeSettings) -> Result<TempDir, E
                 captured = Box::pin(fill_store(&pd, &settings, range, &path)) => captured.map_err(capture_error)?,
                 error = keep_versions(&pd, range.after) => return Err(error),
             }
-            check_versions(&pd, range.after).await
+            renew_safe_point(&pd, range.after).await
         })
     });
     captured.await.unwrap_or(Err(Error::ReaderPanicked { position: range.after }))?;
@@ -75,10 +76,10 @@ async fn fill_store(
 ) -> Result<(), binlog_capture::Error> {
     let limit = MemoryLimit::new(settings.spool_dir.clone());
     let snapshot = Capture::read_schema(pd, range.after).await?;
-    let mut finding =
+    let mut finding_ranges =
         pin!(ranges_of_tables(pd.clone(), &snapshot, range.through, settings.tables.clone(), limit.clone()));
     let ranges = loop {
-        match timeout(PROGRESS_INTERVAL, &mut finding).await {
+        match timeout(PROGRESS_INTERVAL, &mut finding_ranges).await {
             Ok(ranges) => break ranges?,
             Err(_) => tracing::info!("still reading the changes of the schema from TiKV"),
         }
@@ -107,14 +108,14 @@ async fn fill_store(
 async fn keep_versions(pd: &PdClient, after: CommitTs) -> Error {
     loop {
         sleep(RENEW_INTERVAL).await;
-        if let Err(error) = check_versions(pd, after).await {
+        if let Err(error) = renew_safe_point(pd, after).await {
             return error;
         }
     }
 }
 
 /// Renews the safe point, and checks that TiKV still has the versions above `after`.
-async fn check_versions(pd: &PdClient, after: CommitTs) -> Result<(), Error> {
+async fn renew_safe_point(pd: &PdClient, after: CommitTs) -> Result<(), Error> {
     let oldest = CommitTs::from(pd.keep_old_versions(SERVICE, KEEP_FOR).await?);
     if oldest > after { Err(Error::StartsBeforeTikv { after, oldest }) } else { Ok(()) }
 }
