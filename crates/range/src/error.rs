@@ -26,9 +26,9 @@ pub enum Error {
     /// The TSO of a full backup cannot be read.
     #[error(transparent)]
     InvalidBackup(#[from] binlog_backup::Error),
-    /// The registry cannot be read.
-    #[error("cannot list the pumps")]
-    RegistryUnavailable(#[from] binlog_cluster::Error),
+    /// PD or the registry cannot be read.
+    #[error("cannot reach the cluster")]
+    ClusterUnavailable(#[from] binlog_cluster::Error),
     /// An entry of the registry is unreadable.
     #[error(
         "cannot read the registry's entry {key}: {why}. It may be a pump that the range needs. Correct the entry, or name all pumps \

@@ -137,7 +137,7 @@ impl ClusterAccess {
     /// Connects to PD.
     ///
     /// # Errors
-    /// [`Error::RegistryUnavailable`] if none of the addresses answers.
+    /// [`Error::ClusterUnavailable`] if none of the addresses answers.
     pub async fn pd(&self) -> Result<PdClient, Error> {
         Ok(PdClient::connect(&self.pd_urls, &self.tls).await?)
     }
