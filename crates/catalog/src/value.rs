@@ -74,6 +74,10 @@ impl Value {
                 Err(e) => e.to_string().into_bytes(),
             },
             Value::Duration { nanos, fsp } => Duration { nanos: *nanos }.text(*fsp).into_bytes(),
+            // Binlog files do not have the names.
+            Value::Enum(number) | Value::Set(number) if ty.elems.is_empty() => {
+                number.to_string().into_bytes()
+            }
             Value::Enum(index) => {
                 let index = usize::try_from(*index).unwrap_or(usize::MAX);
                 index.checked_sub(1).and_then(name).unwrap_or("").as_bytes().to_vec()

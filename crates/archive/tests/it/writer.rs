@@ -173,3 +173,13 @@ fn old_files_are_deleted_but_never_the_current_one() {
     let [current] = paths(dir.path()).try_into().unwrap();
     assert!(current.file_name().unwrap().to_string_lossy().starts_with("binlog-0000000000000002-20"));
 }
+
+#[test]
+fn an_enum_is_shown_as_its_number_because_the_files_lack_the_names() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut writer = Writer::open(options(dir.path(), u64::MAX), None).unwrap();
+    writer.append(&insert(10, 1, ColumnType::enumeration(["a", "b"]), Value::Enum(2))).unwrap();
+    writer.sync(CommitTs::MAX).unwrap();
+    let change = &records(dir.path())[0][0];
+    assert_eq!(value(change, 1).to_text(&change.table.table.columns[1]).unwrap(), b"2");
+}
