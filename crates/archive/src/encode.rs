@@ -6,8 +6,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use binlog_catalog::codec::{Datum, PackedTime};
-use binlog_catalog::meta::job_type;
-use binlog_catalog::{ChangeKind, Column, Ddl, RowChange, TableRef, TimeKind, Value};
+use binlog_catalog::{ChangeKind, Column, RowChange, TableRef, TimeKind, Value};
 use binlog_proto::pb_binlog::{self, BinlogType, ColumnFlag, EventType};
 use binlog_types::{CommitTs, TableId};
 use jiff::Timestamp;
@@ -44,15 +43,10 @@ impl Encoder {
     }
 
     /// Appends the whole payload of a DDL.
-    pub(crate) fn ddl(&mut self, ddl: &Ddl, out: &mut Vec<u8>) {
+    pub(crate) fn ddl(&mut self, commit_ts: CommitTs, query: String, out: &mut Vec<u8>) {
         self.layouts.clear();
-        let query = match ddl.schema.as_str() {
-            "" => ddl.query.clone(),
-            _ if ddl.job_type == job_type::CREATE_SCHEMA => format!("{};", ddl.query),
-            schema => format!("use `{}`; {};", schema.replace('`', "``"), ddl.query),
-        };
         let ddl_query = Some(query.into());
-        out.extend(pb_binlog::Binlog { ddl_query, ..head(BinlogType::Ddl, ddl.commit_ts) }.encode_to_vec());
+        out.extend(pb_binlog::Binlog { ddl_query, ..head(BinlogType::Ddl, commit_ts) }.encode_to_vec());
     }
 
     /// Appends the start of the payload of a transaction.

@@ -21,6 +21,7 @@
 mod byte_stream;
 mod column;
 mod databases;
+mod ddl_query;
 mod decode;
 mod directory;
 mod effect;

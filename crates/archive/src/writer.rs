@@ -13,6 +13,7 @@ use binlog_types::{ClockHandle, CommitTs};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
+use crate::ddl_query::ddl_query;
 use crate::directory::list_files;
 use crate::encode::Encoder;
 use crate::record::MAX_PAYLOAD;
@@ -97,11 +98,10 @@ impl Writer {
     /// When a file cannot be written.
     pub fn append(&mut self, event: &Event) -> Result<(), Error> {
         match event {
-            // The DDL that drops the index follows later.
-            Event::Ddl(ddl) if ddl.early_index_drop => Ok(()),
             Event::Ddl(ddl) => {
+                let Some(query) = ddl_query(ddl) else { return Ok(()) };
                 self.finish_record()?;
-                self.encoder.ddl(ddl, &mut self.payload);
+                self.encoder.ddl(ddl.commit_ts, query, &mut self.payload);
                 self.add_payload(ddl.commit_ts)?;
                 self.finish_record()
             }

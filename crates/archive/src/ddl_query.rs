@@ -1,0 +1,84 @@
+//! Makes the text that a binlog file has for a DDL.
+
+use binlog_catalog::meta::job_type;
+use binlog_catalog::{Ddl, SchemaChange, TableKind};
+
+/// Returns the text. None: the DDL must not be in the file.
+pub(crate) fn ddl_query(ddl: &Ddl) -> Option<String> {
+    // A DDL that was skipped or filtered has no changes. The real DDL of an early index drop follows later.
+    if ddl.changes.is_empty() || ddl.early_index_drop {
+        return None;
+    }
+    let drops_database = ddl.changes.iter().any(|change| matches!(change, SchemaChange::DropDatabase { .. }));
+    // TiDB's job has the name in lower case.
+    let mut names = ddl.changes.iter().map(database_name);
+    let database = names.find(|name| name.to_lowercase() == ddl.schema.to_lowercase()).unwrap_or(&ddl.schema);
+    let query = match ddl.job_type {
+        job_type::CREATE_SCHEMA => return Some(format!("{};", ddl.query)),
+        job_type::DROP_SCHEMA if !drops_database => drop_selected_tables(&ddl.changes)?,
+        _ => ddl.query.clone(),
+    };
+    Some(if database.is_empty() { query } else { format!("use {}; {query};", quoted(database)) })
+}
+
+/// Replaces a DROP DATABASE if the filter selects only some of its tables. The others must stay.
+fn drop_selected_tables(changes: &[SchemaChange]) -> Option<String> {
+    let name = |change: &SchemaChange| match change {
+        SchemaChange::DropTable(dropped) if dropped.table.kind == TableKind::Table => {
+            Some(quoted(&dropped.table.name))
+        }
+        _ => None,
+    };
+    let names: Vec<String> = changes.iter().filter_map(name).collect();
+    (!names.is_empty()).then(|| format!("DROP TABLE {}", names.join(", ")))
+}
+
+fn database_name(change: &SchemaChange) -> &str {
+    match change {
+        SchemaChange::CreateDatabase(database)
+        | SchemaChange::AlterDatabase { after: database, .. }
+        | SchemaChange::DropDatabase { database, .. } => &database.name,
+        SchemaChange::CreateTable(table)
+        | SchemaChange::DropTable(table)
+        | SchemaChange::RecoverTable(table)
+        | SchemaChange::AlterTable { after: table, .. }
+        | SchemaChange::RenameTable { after: table, .. }
+        | SchemaChange::TruncateTable { after: table, .. }
+        | SchemaChange::DropPartitions { after: table, .. }
+        | SchemaChange::ExchangePartition { plain: table, .. } => &table.schema,
+    }
+}
+
+fn quoted(name: &str) -> String {
+    format!("`{}`", name.replace('`', "``"))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use binlog_catalog::{Table, TableRef};
+    use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs};
+
+    use super::*;
+
+    #[test]
+    fn the_text_does_only_what_the_filter_has_left() {
+        let table = Arc::new(Table { name: "t".to_owned(), ..Table::default() });
+        let ddl = Ddl {
+            start_ts: StartTs::ZERO,
+            commit_ts: CommitTs::new(1),
+            job_id: JobId(1),
+            job_type: job_type::DROP_SCHEMA,
+            schema: "shop".to_owned(),
+            schema_version: SchemaVersion(1),
+            query: "DROP DATABASE `Shop`".to_owned(),
+            user_query: String::new(),
+            zone: None,
+            changes: vec![SchemaChange::DropTable(TableRef { schema: "Shop".into(), table })],
+            early_index_drop: false,
+        };
+        assert_eq!(ddl_query(&ddl).unwrap(), "use `Shop`; DROP TABLE `t`;");
+        assert_eq!(ddl_query(&Ddl { changes: Vec::new(), ..ddl }), None);
+    }
+}
