@@ -98,7 +98,11 @@ fn check_record(reader: &mut impl Read, available: u64) -> io::Result<Record> {
     let mut first_fields = Vec::new();
     payload.by_ref().take(FIRST_FIELDS_LEN).read_to_end(&mut first_fields)?;
     let commit_ts = match first_fields.as_slice() {
-        [0x08, _, 0x10, rest @ ..] => decode_varint(&mut &*rest).ok().map(CommitTs::new),
+        [0x08, _, 0x10, rest @ ..] => {
+            // A power failure can leave zeros in the middle of the number, which make it end early.
+            let is_whole = rest.iter().find(|byte| **byte < 0x80).is_some_and(|last| *last != 0);
+            decode_varint(&mut &*rest).ok().filter(|_| is_whole).map(CommitTs::new)
+        }
         _ => None,
     };
     if magic != MAGIC || length > available - overhead {

@@ -73,11 +73,16 @@ impl Writer {
         if let Some(FileInfo { path, .. }) = newest.next() {
             existing = tail::repair(path, checkpoint).map_err(Error::writing(path))?;
         }
-        // A new file may still be empty, and the records of one commit_ts can be in two files.
-        let is_enough =
-            existing.count > 0 && checkpoint.is_some_and(|checkpoint| checkpoint >= existing.commit_ts);
-        if let Some(FileInfo { path, .. }) = newest.next().filter(|_| !is_enough) {
-            existing.add(tail::last_records(path).map_err(Error::writing(path))?);
+        // A new file may still be empty, and the records of one commit_ts can be in several files.
+        for FileInfo { path, .. } in newest {
+            if existing.count > 0 && checkpoint.is_some_and(|checkpoint| checkpoint >= existing.commit_ts) {
+                break;
+            }
+            let earlier = tail::last_records(path).map_err(Error::writing(path))?;
+            if earlier.commit_ts < existing.commit_ts {
+                break;
+            }
+            existing.add(earlier);
         }
         let (index, path) = match files.last() {
             Some(last) if is_plain(&last) => (last.name.index, last.path.clone()),

@@ -73,7 +73,7 @@ proptest! {
         max_file_bytes in prop_oneof![Just(600), Just(u64::MAX)],
     ) {
         let dir = tempfile::tempdir().unwrap();
-        let mut commit_ts = 1;
+        let mut commit_ts = 1 << 58;
         let events: Vec<Event> = events.into_iter().zip(0..).map(|((step, bytes), id)| {
             commit_ts += step;
             text(commit_ts, id, bytes)
@@ -113,6 +113,17 @@ proptest! {
         let commits = read(dir.path(), all()).0;
         prop_assert!(commits.is_sorted_by(|a, b| a < b), "{:?}", commits);
     }
+}
+
+#[test]
+fn zeros_in_a_commit_ts_do_not_make_the_record_look_old() {
+    let (dir, checkpoint) = (tempfile::tempdir().unwrap(), 1 << 58);
+    let mut damaged = ddl(checkpoint + 1);
+    damaged[18..].fill(0);
+    file(dir.path(), 0, &[ddl(checkpoint), damaged, ddl(checkpoint + 2)]);
+    let writer = Writer::open(options(dir.path(), u64::MAX), Some(CommitTs::new(checkpoint as u64))).unwrap();
+    assert_eq!(writer.last_existing(), Some(CommitTs::new(checkpoint as u64)));
+    assert!(matches!(read(dir.path(), all()), (commits, None) if commits.len() == 1));
 }
 
 #[test]
