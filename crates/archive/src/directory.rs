@@ -141,7 +141,7 @@ fn first_commit_ts(path: &Path) -> Result<Option<CommitTs>, Error> {
             Ok(None)
         }
         Ok(Some(record)) => commit_ts_of(path, &record).map(Some),
-        Err(ReadError::Corrupt(crate::CorruptRecord::Torn { have })) => {
+        Err(ReadError::Corrupt(crate::CorruptRecord::Torn { have })) if !reader.has_later_record() => {
             tracing::warn!(path = %path.display(), bytes = have, "the file has only an incomplete record");
             Ok(None)
         }

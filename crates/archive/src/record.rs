@@ -137,6 +137,12 @@ impl<R: Read> RecordReader<R> {
         }
     }
 
+    /// Whether an intact record follows the incomplete one that [`Self::read`] has just reported.
+    pub(crate) fn has_later_record(&self) -> bool {
+        let rest = self.buffer.get(self.at + 1..).unwrap_or_default();
+        matches!(RecordReader::new(rest).find_next(), Ok(Some(_)))
+    }
+
     fn peek(&self, len: usize) -> &[u8] {
         let rest = self.buffer.get(self.at..).unwrap_or_default();
         rest.get(..len).unwrap_or(rest)

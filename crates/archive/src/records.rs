@@ -107,7 +107,7 @@ impl Records {
                     continue;
                 }
                 Err(ReadError::Corrupt(CorruptRecord::Torn { .. }))
-                    if self.last_file.as_ref() == Some(path) =>
+                    if self.last_file.as_ref() == Some(path) && !reader.has_later_record() =>
                 {
                     let offset = reader.offset();
                     tracing::warn!(file = %path.display(), offset, "the last record is incomplete; the drainer may still be writing it");

@@ -127,6 +127,16 @@ fn zeros_in_a_commit_ts_do_not_make_the_record_look_old() {
 }
 
 #[test]
+fn records_after_an_incomplete_one_are_not_ignored() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut incomplete = ddl(20);
+    incomplete[7] = 0x7f;
+    // The Go version appends without cutting anything off.
+    file(dir.path(), 0, &[ddl(10), incomplete, ddl(20)]);
+    assert!(matches!(read(dir.path(), all()), (commits, Some(Error::Corrupt { .. })) if commits == [10]));
+}
+
+#[test]
 fn damage_before_the_checkpoint_stays_for_readers_to_report() {
     let dir = tempfile::tempdir().unwrap();
     let mut damaged = ddl(20);
