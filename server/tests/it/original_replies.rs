@@ -51,7 +51,15 @@ async fn replies_are_the_originals() {
         let reply = request(&pump.addr, method, path).await;
         assert_eq!(parts(&reply), parts(&original(file)), "{method} {path}");
     }
-    let status = request(&pump.addr, "GET", "/status").await;
+    let mut status = request(&pump.addr, "GET", "/status").await;
+    // The pump gets its first watermark shortly after its start.
+    for _ in 0..100 {
+        if !parts(&status).2.contains(r#""maxCommitTS":0,"#) {
+            break;
+        }
+        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+        status = request(&pump.addr, "GET", "/status").await;
+    }
     let expected = original("pump-status.json").replace("127.0.0.1:18250", &pump.addr);
     assert_eq!(without_numbers(&parts(&status).2), without_numbers(&expected));
     // The registry as the original's drainers wrote it.
