@@ -18,7 +18,7 @@
 //!
 //! Real servers and clients:
 //!
-//! - [`SqlServer`], [`Etcd`] and [`Process`] run real servers and our own programs.
+//! - [`SqlServer`], [`Etcd`], [`S3Server`] and [`Process`] run real servers and our own programs.
 //! - [`Client`] writes to a pump, as TiDB does.
 //! - [`tidb_with_snapshots`] makes a MariaDB look like a TiDB that reads snapshots.
 //! - [`relay_from_outside`] connects as if from another machine.
@@ -40,6 +40,7 @@ mod original_pump;
 mod process;
 mod relay;
 mod replay;
+mod s3_server;
 mod sql_server;
 mod tidb_snapshots;
 mod tls;
@@ -57,6 +58,7 @@ pub use original_pump::{OriginalPump, leave_value_log};
 pub use process::{Process, free_port, wait_for_port, wait_until};
 pub use relay::relay_from_outside;
 pub use replay::Replayer;
+pub use s3_server::{S3Fault, S3Server};
 pub use sql_server::{Mariadb, Mysql, ServerKind, SqlServer};
 pub use tidb_snapshots::tidb_with_snapshots;
 pub use tls::{Authority, CertFiles};

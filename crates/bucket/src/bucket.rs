@@ -1,0 +1,179 @@
+//! The objects under one prefix.
+
+use std::fs::File;
+use std::io::{self, BufReader, Read as _, Write as _};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::TryStreamExt as _;
+use object_store::ObjectStore;
+use object_store::path::Path;
+
+use crate::cipher::{self, FileKey};
+#[cfg(feature = "s3")]
+use crate::client::connect;
+use crate::lock::LOCK_NAME;
+use crate::object::ObjectHandle;
+use crate::{BucketUrl, Error, ObjectReader, ObjectWriter, WriterLock, request};
+
+#[cfg(not(feature = "s3"))]
+fn connect(url: &BucketUrl) -> Result<Arc<dyn ObjectStore>, Error> {
+    Err(url.invalid("this program was built for the demo, without S3. Use `./dev build`"))
+}
+
+/// The objects under one prefix. Their names are relative to it. Cheap to clone.
+#[derive(Clone)]
+pub struct Bucket {
+    store: Arc<dyn ObjectStore>,
+    url: BucketUrl,
+    key: Option<Arc<FileKey>>,
+}
+
+impl std::fmt::Debug for Bucket {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("Bucket").field(&self.url.without_options()).finish()
+    }
+}
+
+/// An entry of a listing.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Object {
+    /// The name, relative to the prefix.
+    pub name: String,
+    /// The size of the content.
+    pub size: u64,
+    /// When the object was written, in milliseconds since 1970, by the clock of the store.
+    pub modified_millis: u64,
+}
+
+impl Bucket {
+    /// Reads the credentials and the key file. Sends no request yet.
+    ///
+    /// # Errors
+    /// [`Error::Url`].
+    pub fn open(url: &BucketUrl) -> Result<Self, Error> {
+        let key = url.option("key-file").map(FileKey::read).transpose().map_err(|text| url.invalid(text))?;
+        Ok(Bucket { store: connect(url)?, url: url.clone(), key: key.map(Arc::new) })
+    }
+
+    /// The URL of the prefix.
+    pub fn url(&self) -> &BucketUrl {
+        &self.url
+    }
+
+    /// The objects under `name/`.
+    #[must_use]
+    pub fn folder(&self, name: &str) -> Bucket {
+        Bucket { url: self.url.join(name), ..self.clone() }
+    }
+
+    /// Lists all objects but locks, in order of their names. Includes those in folders.
+    ///
+    /// # Errors
+    /// When the request fails.
+    pub fn list(&self) -> Result<Vec<Object>, Error> {
+        let (prefix, bucket) = (self.object(""), self.clone());
+        let mut objects: Vec<Object> = request::run(async move {
+            let objects = prefix.store.list(Some(&prefix.path)).map_ok(|meta| Object {
+                name: bucket.name_of(&meta.location),
+                size: if bucket.key.is_some() { cipher::content_size(meta.size) } else { meta.size },
+                modified_millis: meta.last_modified.timestamp_millis().try_into().unwrap_or(0),
+            });
+            objects.try_collect().await.map_err(prefix.error("list"))
+        })?;
+        objects.retain(|object| !matches!(object.name.rsplit('/').next(), Some("" | LOCK_NAME)));
+        objects.sort();
+        Ok(objects)
+    }
+
+    /// Lists the folders directly under the prefix, in order.
+    ///
+    /// # Errors
+    /// When the request fails.
+    pub fn folders(&self) -> Result<Vec<String>, Error> {
+        let prefix = self.object("");
+        let listing = request::run(async move {
+            prefix.store.list_with_delimiter(Some(&prefix.path)).await.map_err(prefix.error("list"))
+        })?;
+        let mut names: Vec<String> = listing.common_prefixes.iter().map(|path| self.name_of(path)).collect();
+        names.sort();
+        Ok(names)
+    }
+
+    /// Opens an object for reading.
+    ///
+    /// # Errors
+    /// [`Error::NotFound`], [`Error::Unreadable`], or when the request fails.
+    pub fn reader(&self, name: &str) -> Result<ObjectReader, Error> {
+        ObjectReader::open(self.object(name), self.key.as_deref())
+    }
+
+    /// Reads a small object.
+    ///
+    /// # Errors
+    /// As [`Bucket::reader`].
+    pub fn read(&self, name: &str) -> Result<Bytes, Error> {
+        let mut bytes = Vec::new();
+        self.reader(name)?.read_to_end(&mut bytes)?;
+        Ok(bytes.into())
+    }
+
+    /// Begins a new object.
+    pub fn writer(&self, name: &str) -> ObjectWriter {
+        ObjectWriter::new(self.object(name), self.key.clone())
+    }
+
+    /// Writes a new object.
+    ///
+    /// # Errors
+    /// As [`ObjectWriter::finish`].
+    pub fn create(&self, name: &str, bytes: &[u8]) -> Result<(), Error> {
+        let mut writer = self.writer(name);
+        writer.write_all(bytes)?;
+        writer.finish()
+    }
+
+    /// Writes a new object with the content of a file.
+    ///
+    /// # Errors
+    /// As [`ObjectWriter::finish`], or when the file cannot be read.
+    pub fn upload(&self, name: &str, path: &std::path::Path) -> Result<(), Error> {
+        let file = File::open(path)
+            .map_err(|error| Error::Local(format!("cannot read {}: {error}", path.display())))?;
+        let mut writer = self.writer(name);
+        io::copy(&mut BufReader::with_capacity(cipher::PIECE_LEN, file), &mut writer)?;
+        writer.finish()
+    }
+
+    /// Deletes an object, if it exists.
+    ///
+    /// # Errors
+    /// When the request fails.
+    pub fn delete(&self, name: &str) -> Result<(), Error> {
+        let object = self.object(name);
+        request::run(async move { object.delete().await })
+    }
+
+    /// Makes this program the only writer of the prefix. This also proves that it may write.
+    ///
+    /// `owner` must name something that only one running program can have, such as a locked directory on a host. After a
+    /// crash, the same owner gets the lock at once, and another one after 30 seconds.
+    ///
+    /// # Errors
+    /// [`Error::Locked`] if another owner runs, or when a request fails.
+    pub fn lock(&self, owner: &str) -> Result<WriterLock, Error> {
+        WriterLock::take(self.object(LOCK_NAME), self.url.without_options(), owner)
+    }
+
+    fn object(&self, name: &str) -> ObjectHandle {
+        let url = self.url.join(name);
+        // `parse` keeps the name as it is. `from` escapes what cannot be in a name.
+        let path = Path::parse(&url.path).unwrap_or_else(|_| Path::from(url.path.as_str()));
+        ObjectHandle { store: Arc::clone(&self.store), path, url: url.without_options() }
+    }
+
+    fn name_of(&self, path: &Path) -> String {
+        let path: &str = path.as_ref();
+        path.strip_prefix(&self.url.path).unwrap_or(path).trim_start_matches('/').to_owned()
+    }
+}

@@ -1,0 +1,48 @@
+//! Makes the S3 client for a URL.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::{BackoffConfig, ClientConfigKey, ObjectStore, RetryConfig};
+
+use crate::{BucketUrl, Error, credentials};
+
+/// The longest time for one request. A request carries a few megabytes.
+const REQUEST_TIMEOUT: &str = "60s";
+
+pub(crate) fn connect(url: &BucketUrl) -> Result<Arc<dyn ObjectStore>, Error> {
+    // This fails if the program has already chosen a provider.
+    let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
+    let backoff = BackoffConfig {
+        init_backoff: Duration::from_millis(50),
+        max_backoff: Duration::from_secs(1),
+        base: 2.0,
+    };
+    let mut builder = AmazonS3Builder::from_env()
+        .with_bucket_name(&url.bucket)
+        .with_retry(RetryConfig { backoff, max_retries: 6, retry_timeout: Duration::from_secs(5) })
+        .with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), REQUEST_TIMEOUT)
+        // Only an endpoint that the user has named can have this scheme.
+        .with_allow_http(true)
+        .with_disable_bulk_delete(true);
+    builder = credentials::add_profile(builder, url)?;
+    for (option, key) in [
+        ("region", "region"),
+        ("endpoint", "aws_endpoint_url_s3"),
+        ("sse", "server_side_encryption"),
+        ("sse-kms-key-id", "sse_kms_key_id"),
+    ] {
+        if let (Some(value), Ok(key)) = (url.option(option), key.parse()) {
+            builder = builder.with_config(key, value);
+        }
+    }
+    if url.option("force-path-style") == Some("false") {
+        builder = builder.with_virtual_hosted_style_request(true);
+        if let Some(endpoint) = url.option("endpoint") {
+            let endpoint = endpoint.replacen("://", &format!("://{}.", url.bucket), 1);
+            builder = builder.with_config(AmazonS3ConfigKey::S3Endpoint, endpoint);
+        }
+    }
+    Ok(Arc::new(builder.build().map_err(|error| url.invalid(error.to_string()))?))
+}

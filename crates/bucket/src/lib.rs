@@ -1,0 +1,31 @@
+//! Reads and writes objects in S3, or in a store with the same protocol.
+//!
+//! - [`BucketUrl`] names a prefix, and says how to reach it.
+//! - [`Bucket`] lists, reads and creates the objects under a prefix. An object never changes.
+//! - [`ObjectReader`] and [`ObjectWriter`] stream an object of any size.
+//! - [`WriterLock`] keeps a second writer away from a prefix.
+//!
+//! All calls block, like those of `std::fs`. Each call repeats failed requests for a few seconds. After that, the caller
+//! decides: see [`Error::is_transient`].
+
+mod bucket;
+mod bucket_url;
+mod cipher;
+#[cfg(feature = "s3")]
+mod client;
+#[cfg(feature = "s3")]
+mod credentials;
+mod download;
+mod error;
+mod lock;
+mod object;
+mod reader;
+mod request;
+mod writer;
+
+pub use bucket::{Bucket, Object};
+pub use bucket_url::{BucketUrl, is_url};
+pub use error::Error;
+pub use lock::WriterLock;
+pub use reader::ObjectReader;
+pub use writer::ObjectWriter;

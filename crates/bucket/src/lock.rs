@@ -1,0 +1,198 @@
+//! Keeps a second writer away from a prefix.
+//!
+//! The holder rewrites the object `.lock` every few seconds, each time on condition that nobody else has changed it. Another
+//! program may take the lock after it has seen no change for [`TAKEOVER_AFTER`]. No clocks are compared.
+//!
+//! **Invariant:** [`WriterLock::check`] fails before another owner can take the lock.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use object_store::{PutMode, UpdateVersion};
+use parking_lot::Mutex;
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::Error;
+use crate::object::ObjectHandle;
+use crate::request::{self, RUNTIME};
+
+pub(crate) const LOCK_NAME: &str = ".lock";
+const RENEW_INTERVAL: Duration = Duration::from_secs(4);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How long after a renewal the holder may begin an upload.
+const VALID_FOR: Duration = Duration::from_secs(20);
+const TAKEOVER_AFTER: Duration = Duration::from_secs(30);
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The right to write to a prefix. Dropping it releases the lock.
+#[derive(Debug)]
+pub struct WriterLock {
+    holder: Arc<Holder>,
+    renewals: JoinHandle<()>,
+}
+
+#[derive(Debug)]
+struct Holder {
+    object: ObjectHandle,
+    /// The prefix, for messages.
+    url: String,
+    owner: String,
+    /// Tells this holder from earlier ones with the same owner.
+    token: String,
+    state: Mutex<State>,
+}
+
+#[derive(Clone, Debug)]
+struct State {
+    /// When the last successful write began.
+    renewed_at: Instant,
+    /// Why the last renewal failed.
+    failure: Option<Error>,
+}
+
+/// The content of the object, and its version.
+struct Entry {
+    owner: String,
+    token: String,
+    version: UpdateVersion,
+}
+
+impl WriterLock {
+    pub(crate) fn take(object: ObjectHandle, url: String, owner: &str) -> Result<Self, Error> {
+        let (owner, token) = (owner.replace('\n', " "), format!("{:016x}", rand::random::<u64>()));
+        let state = Mutex::new(State { renewed_at: Instant::now(), failure: None });
+        let holder = Arc::new(Holder { object, url, owner, token, state });
+        let taking = Arc::clone(&holder);
+        let version = request::run(async move { taking.take().await })?;
+        Ok(WriterLock { renewals: RUNTIME.spawn(Arc::clone(&holder).renew(version)), holder })
+    }
+
+    /// Checks that this program still is the only writer. Call it before each upload.
+    ///
+    /// # Errors
+    /// [`Error::Locked`] if another program has taken the lock. Otherwise the reason why the lock was not renewed in time.
+    pub fn check(&self) -> Result<(), Error> {
+        let State { renewed_at, failure } = self.holder.state.lock().clone();
+        match failure {
+            Some(error @ Error::Locked { .. }) => Err(error),
+            _ if renewed_at.elapsed() < VALID_FOR => Ok(()),
+            Some(error) => Err(error),
+            None => Err(self.holder.unavailable("the store does not answer")),
+        }
+    }
+}
+
+impl Drop for WriterLock {
+    fn drop(&mut self) {
+        self.renewals.abort();
+        if self.check().is_ok() {
+            let holder = Arc::clone(&self.holder);
+            // If this fails, the next owner has to wait.
+            let _ = request::run(async move { timeout(RELEASE_TIMEOUT, holder.release()).await });
+        }
+    }
+}
+
+impl Holder {
+    async fn take(&self) -> Result<UpdateVersion, Error> {
+        let mut first_seen: Option<(UpdateVersion, Instant)> = None;
+        for _ in 0..2 * TAKEOVER_AFTER.as_millis() / POLL_INTERVAL.as_millis() {
+            let previous = match self.read().await? {
+                None => None,
+                Some(entry) if entry.owner == self.owner => Some(entry.version),
+                Some(Entry { owner, version, .. }) => {
+                    let (first_version, seen_at) = first_seen.get_or_insert_with(|| {
+                        tracing::info!(
+                            url = self.url,
+                            owner,
+                            "waiting to see whether the last writer still runs"
+                        );
+                        (version.clone(), Instant::now())
+                    });
+                    if version != *first_version {
+                        return Err(Error::Locked { url: self.url.clone(), owner });
+                    }
+                    if seen_at.elapsed() < TAKEOVER_AFTER {
+                        sleep(POLL_INTERVAL).await;
+                        continue;
+                    }
+                    Some(version)
+                }
+            };
+            if let Some(version) = self.write(previous).await? {
+                return Ok(version);
+            }
+        }
+        Err(self.unavailable("the lock keeps changing"))
+    }
+
+    async fn renew(self: Arc<Self>, mut version: UpdateVersion) {
+        let mut pause = RENEW_INTERVAL;
+        loop {
+            sleep(pause).await;
+            let failure = self.renew_once(&mut version).await.err();
+            let is_lost = matches!(failure, Some(Error::Locked { .. }));
+            pause = if failure.is_some() { POLL_INTERVAL } else { RENEW_INTERVAL };
+            self.state.lock().failure = failure;
+            if is_lost {
+                return;
+            }
+        }
+    }
+
+    async fn renew_once(&self, version: &mut UpdateVersion) -> Result<(), Error> {
+        let mut written = self.write(Some(version.clone())).await?;
+        if written.is_none() {
+            // The answer to one of our own writes may have been lost.
+            let entry = self.read().await?;
+            if let Some(other) = entry.as_ref().filter(|entry| entry.token != self.token) {
+                return Err(Error::Locked { url: self.url.clone(), owner: other.owner.clone() });
+            }
+            // If the object is gone, another writer may have come and left.
+            let Some(entry) = entry else {
+                return Err(Error::Locked {
+                    url: self.url.clone(),
+                    owner: "it has removed the lock".to_owned(),
+                });
+            };
+            written = self.write(Some(entry.version)).await?;
+        }
+        *version = written.ok_or_else(|| self.unavailable("the lock keeps changing"))?;
+        Ok(())
+    }
+
+    async fn release(&self) -> Result<(), Error> {
+        match self.read().await? {
+            Some(entry) if entry.token == self.token => self.object.delete().await,
+            _ => Ok(()),
+        }
+    }
+
+    async fn read(&self) -> Result<Option<Entry>, Error> {
+        let (bytes, meta) = match self.object.get(None).await {
+            Err(Error::NotFound { .. }) => return Ok(None),
+            result => result?,
+        };
+        let text = String::from_utf8_lossy(&bytes);
+        let mut lines = text.lines().map(str::to_owned);
+        let (owner, token) = (lines.next().unwrap_or_default(), lines.next().unwrap_or_default());
+        Ok(Some(Entry { owner, token, version: UpdateVersion { e_tag: meta.e_tag, version: meta.version } }))
+    }
+
+    /// Writes the object if it still has the version `previous`. `None`: it has another.
+    async fn write(&self, previous: Option<UpdateVersion>) -> Result<Option<UpdateVersion>, Error> {
+        let started_at = Instant::now();
+        // The version is a hash of the content, so each write needs new content.
+        let text = format!("{}\n{}\n{:016x}\n", self.owner, self.token, rand::random::<u64>());
+        let written = self.object.put(text.into(), previous.map_or(PutMode::Create, PutMode::Update)).await?;
+        if written.is_some() {
+            self.state.lock().renewed_at = started_at;
+        }
+        Ok(written.map(UpdateVersion::from))
+    }
+
+    fn unavailable(&self, reason: &str) -> Error {
+        Error::Unavailable { action: "lock", url: self.url.clone(), reason: reason.to_owned() }
+    }
+}

@@ -1,0 +1,185 @@
+//! Writes an object like a file.
+
+use std::collections::VecDeque;
+use std::io::{self, Read as _, Write};
+use std::mem;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use object_store::{MultipartUpload, ObjectStoreExt as _, PutMode};
+use ring::digest::{Context, SHA256};
+
+use crate::cipher::{Cipher, FileKey, PIECE_LEN};
+use crate::object::ObjectHandle;
+use crate::request::{self, RUNTIME, Request};
+use crate::{Error, ObjectReader};
+
+/// The size of the first parts. S3 allows 10 000 parts, so the size doubles after each 1000.
+const PART_BYTES: usize = 8 << 20;
+const MAX_PARTS_UNDER_WAY: usize = 2;
+
+/// Writes a new object. Nobody sees the object before [`ObjectWriter::finish`]. After an error, begin again with a new writer.
+pub struct ObjectWriter {
+    object: ObjectHandle,
+    key: Option<Arc<FileKey>>,
+    encryption: Option<Encryption>,
+    /// Of the content, to recognize an object that an earlier attempt has written.
+    digest: Context,
+    /// The stored bytes that are in no part yet.
+    buffer: Vec<u8>,
+    /// `None` while the object fits into one request.
+    upload: Option<Box<dyn MultipartUpload>>,
+    parts_under_way: VecDeque<Request<object_store::Result<()>>>,
+    part_count: usize,
+    /// The first error. It leaves a hole, so the object must not be finished.
+    failure: Option<Error>,
+}
+
+struct Encryption {
+    cipher: Cipher,
+    piece: Vec<u8>,
+    number: u64,
+}
+
+impl Encryption {
+    fn end_piece(&mut self, is_last: bool, out: &mut Vec<u8>) {
+        self.cipher.encrypt(self.number, is_last, &mut self.piece);
+        out.append(&mut self.piece);
+        self.number += 1;
+    }
+}
+
+impl ObjectWriter {
+    pub(crate) fn new(object: ObjectHandle, key: Option<Arc<FileKey>>) -> Self {
+        let (header, cipher) = key.as_deref().map(FileKey::new_object).unzip();
+        ObjectWriter {
+            object,
+            key,
+            encryption: cipher.map(|cipher| Encryption { cipher, piece: Vec::new(), number: 0 }),
+            digest: Context::new(&SHA256),
+            buffer: header.unwrap_or_default(),
+            upload: None,
+            parts_under_way: VecDeque::new(),
+            part_count: 0,
+            failure: None,
+        }
+    }
+
+    /// Makes the object visible and durable.
+    ///
+    /// # Errors
+    /// [`Error::Exists`] if an object of this name has other content. After any other error, the object may exist or not.
+    pub fn finish(mut self) -> Result<(), Error> {
+        if let Some(failure) = self.failure.take() {
+            return Err(failure);
+        }
+        if let Some(encryption) = &mut self.encryption {
+            encryption.end_piece(true, &mut self.buffer);
+        }
+        let is_written = if self.upload.is_some() { self.complete_parts() } else { self.put_whole() };
+        match is_written {
+            Ok(true) => Ok(()),
+            Ok(false) if self.has_same_content()? => Ok(()),
+            Ok(false) => Err(Error::Exists { url: self.object.url.clone() }),
+            // Perhaps only the answer was lost.
+            Err(error) if error.is_transient() && self.has_same_content() == Ok(true) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns `false` if the object exists.
+    fn put_whole(&mut self) -> Result<bool, Error> {
+        let (object, bytes) = (self.object.clone(), Bytes::from(mem::take(&mut self.buffer)));
+        request::run(async move { Ok(object.put(bytes, PutMode::Create).await?.is_some()) })
+    }
+
+    /// Returns `false` if the object exists. `object_store` cannot make this one step, so writers need a lock.
+    fn complete_parts(&mut self) -> Result<bool, Error> {
+        if !self.buffer.is_empty() {
+            self.send_part()?;
+        }
+        self.wait_for_parts(0)?;
+        let object = self.object.clone();
+        if request::run(async move { object.size().await })?.is_some() {
+            return Ok(false);
+        }
+        let Some(mut upload) = self.upload.take() else { return Ok(false) };
+        let (result, upload) = request::run(async move { (upload.complete().await, upload) });
+        self.upload = result.is_err().then_some(upload);
+        result.map(|_| true).map_err(self.object.error("write"))
+    }
+
+    fn has_same_content(&self) -> Result<bool, Error> {
+        let mut reader = ObjectReader::open(self.object.clone(), self.key.as_deref())?;
+        let (mut digest, mut buffer) = (Context::new(&SHA256), vec![0; PIECE_LEN]);
+        while let len @ 1.. = reader.read(&mut buffer)? {
+            digest.update(&buffer[..len]);
+        }
+        Ok(digest.finish().as_ref() == self.digest.clone().finish().as_ref())
+    }
+
+    fn send_part(&mut self) -> Result<(), Error> {
+        self.wait_for_parts(MAX_PARTS_UNDER_WAY - 1)?;
+        let upload = match &mut self.upload {
+            Some(upload) => upload,
+            none => {
+                let object = self.object.clone();
+                let upload = request::run(async move { object.store.put_multipart(&object.path).await });
+                none.insert(upload.map_err(self.object.error("write"))?)
+            }
+        };
+        let part = upload.put_part(mem::take(&mut self.buffer).into());
+        self.parts_under_way.push_back(Request::start(part));
+        self.part_count += 1;
+        Ok(())
+    }
+
+    fn wait_for_parts(&mut self, remaining: usize) -> Result<(), Error> {
+        let count = self.parts_under_way.len().saturating_sub(remaining);
+        self.parts_under_way.drain(..count).try_for_each(Request::wait).map_err(self.object.error("write"))
+    }
+}
+
+impl Write for ObjectWriter {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.failure.is_none() && self.buffer.len() >= PART_BYTES << (self.part_count / 1000) {
+            self.failure = self.send_part().err();
+        }
+        if let Some(failure) = &self.failure {
+            return Err(failure.clone().into());
+        }
+        let out = match &mut self.encryption {
+            None => &mut self.buffer,
+            Some(encryption) => {
+                // A full piece waits for more bytes, because it may be the last one.
+                if encryption.piece.len() == PIECE_LEN && !bytes.is_empty() {
+                    encryption.end_piece(false, &mut self.buffer);
+                }
+                &mut encryption.piece
+            }
+        };
+        let taken = &bytes[..bytes.len().min(PIECE_LEN - out.len() % PIECE_LEN)];
+        out.extend_from_slice(taken);
+        self.digest.update(taken);
+        Ok(taken.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Drop for ObjectWriter {
+    /// Asks the store to delete the parts of an unfinished object.
+    fn drop(&mut self) {
+        if let Some(mut upload) = self.upload.take() {
+            RUNTIME.spawn(async move { upload.abort().await });
+        }
+    }
+}
+
+impl std::fmt::Debug for ObjectWriter {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ObjectWriter").field("object", &self.object).finish_non_exhaustive()
+    }
+}

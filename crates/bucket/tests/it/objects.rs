@@ -1,0 +1,83 @@
+//! Writing, listing and reading objects, also while the server fails.
+
+use std::io::{Read as _, Seek as _, SeekFrom, Write as _};
+use std::time::Duration;
+
+use binlog_bucket::Error;
+use binlog_testkit::{S3Fault, S3Server};
+
+use crate::{content, open};
+
+#[test]
+fn objects_are_listed_read_and_deleted() {
+    let server = S3Server::start();
+    let bucket = open(&server.url("a"));
+    open(&server.url("ab")).create("neighbour", b"1").unwrap();
+    for (name, len) in [("empty", 0), ("day=1/x y%2F", 5), ("medium", 1 << 20)] {
+        bucket.create(name, &content(len)).unwrap();
+        assert!(bucket.read(name).unwrap() == content(len));
+    }
+    let listed: Vec<_> =
+        bucket.list().unwrap().into_iter().map(|object| (object.name, object.size)).collect();
+    assert_eq!(listed, [("day=1/x y%2F".into(), 5), ("empty".into(), 0), ("medium".into(), 1 << 20)]);
+    assert_eq!(bucket.folders().unwrap(), ["day=1"]);
+    bucket.delete("empty").unwrap();
+    bucket.delete("empty").unwrap();
+    assert_eq!(bucket.read("empty").unwrap_err().to_string(), "s3://binlog/a/empty does not exist");
+}
+
+#[test]
+fn an_object_is_never_replaced() {
+    let server = S3Server::start();
+    let bucket = open(&server.url(""));
+    for len in [10, 9 << 20] {
+        let (name, bytes) = (len.to_string(), content(len));
+        let mut writer = bucket.writer(&name);
+        writer.write_all(&bytes).unwrap();
+        assert!(matches!(bucket.reader(&name), Err(Error::NotFound { .. })));
+        writer.finish().unwrap();
+        bucket.create(&name, &bytes).unwrap();
+        assert!(matches!(bucket.create(&name, &bytes[1..]), Err(Error::Exists { .. })));
+        let (mut reader, mut end) = (bucket.reader(&name).unwrap(), Vec::new());
+        reader.seek(SeekFrom::End(-7)).unwrap();
+        reader.read_to_end(&mut end).unwrap();
+        assert_eq!(end, bytes[len - 7..]);
+    }
+}
+
+#[test]
+fn single_failures_and_lost_answers_do_no_harm() {
+    let server = S3Server::start();
+    let bucket = open(&server.url("x"));
+    let faults = [S3Fault::FailEvery(2), S3Fault::LoseEvery(3), S3Fault::Slow(Duration::from_millis(30))];
+    for (number, fault) in faults.into_iter().enumerate() {
+        server.set_fault(fault);
+        for len in [1, 2, 3, 9 << 20] {
+            let name = format!("{number}-{len}");
+            bucket.create(&name, &content(len)).unwrap();
+            assert!(bucket.read(&name).unwrap() == content(len), "{fault:?}");
+        }
+    }
+}
+
+#[test]
+fn errors_say_whether_to_try_again() {
+    let server = S3Server::start();
+    let bucket = open(&server.url("x"));
+    server.set_fault(S3Fault::Down);
+    assert!(bucket.list().unwrap_err().is_transient());
+    server.set_fault(S3Fault::ReadOnly);
+    let denied = bucket.lock("me").unwrap_err();
+    assert!(
+        denied.to_string().starts_with("no permission to write s3://binlog/x/.lock: AccessDenied"),
+        "{denied}"
+    );
+    server.set_fault(S3Fault::None);
+    let missing = open(&server.url("x").replace("s3://binlog", "s3://other")).list().unwrap_err();
+    assert!(
+        matches!(&missing, Error::Refused { reason, .. } if reason.contains("NoSuchBucket")),
+        "{missing}"
+    );
+    let wrong = open(&format!("{}&profile=wrong", server.url("x"))).list().unwrap_err();
+    assert!(matches!(wrong, Error::Denied { .. }), "{wrong}");
+}
