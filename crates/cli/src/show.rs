@@ -12,9 +12,14 @@ pub(crate) fn is_secret(key: &str) -> bool {
     !key.ends_with("file") && ["password", "secret", "token"].iter().any(|word| key.contains(word))
 }
 
-/// Hides the password in `scheme://user:password@host`.
+/// Hides the password in `scheme://user:password@host`, and the options of a URL if one of them is a secret.
 pub fn without_password(text: &str) -> String {
     let Some((scheme, address)) = text.split_once("://") else { return text.to_owned() };
+    if let Some((location, options)) = text.split_once('?')
+        && options.split('&').filter_map(|option| option.split_once('=')).any(|(name, _)| is_secret(name))
+    {
+        return format!("{}?{REDACTED}", without_password(location));
+    }
     match address.rsplit_once('@').and_then(|(account, host)| Some((account.split_once(':')?.0, host))) {
         Some((user, host)) => format!("{scheme}://{user}:{REDACTED}@{host}"),
         None => text.to_owned(),
@@ -75,6 +80,12 @@ pub(crate) fn as_toml_file(program: &Program, table: &Table) -> Result<String, t
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn secrets_in_the_options_of_a_url_are_hidden() {
+        assert_eq!(without_password("s3://b/p?access-key=a&secret-access-key=s"), "s3://b/p?******");
+        assert_eq!(without_password("s3://b/p?key-file=k"), "s3://b/p?key-file=k");
+    }
 
     #[test]
     fn secrets_are_hidden_at_any_depth() {
