@@ -31,6 +31,7 @@ pub struct Flag {
     /// Decides how the value is parsed.
     pub kind: FlagKind,
     /// The unit or the form of the value, in capitals, for the help: for example `SECONDS` or `HOST:PORT`.
+    /// A `DIR` or a `FILE` is local, so a URL is refused. A `PATH` may also be in a bucket.
     pub value_name: &'static str,
     /// The default as text. Empty: the value is absent unless the user sets it.
     pub default: &'static str,

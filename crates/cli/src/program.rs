@@ -134,6 +134,9 @@ impl Program {
         if let Some(key) = show::find_unquoted_secret(&table) {
             return Err(self.config_error(format!("{key} must be a text in quotes")));
         }
+        if let Some(reason) = self.flags().find_map(|flag| refuse_url(flag, &table)) {
+            return Err(self.config_error(reason));
+        }
         let config = C::deserialize(Value::Table(table.clone())).map_err(|e| self.config_error(e))?;
         let only_check = arguments.is_on("config-check");
         if arguments.is_on("dump-config") && !only_check {
@@ -361,6 +364,23 @@ impl Program {
         table.insert(name.to_owned(), value);
         Ok(())
     }
+}
+
+/// Why a setting for a local directory or file is invalid, if it is a URL. As a path, `s3://…` would create a
+/// directory named `s3:`.
+fn refuse_url(flag: &Flag, table: &Table) -> Option<String> {
+    let kind = match flag.value_name {
+        "DIR" | "DIR,…" => "directory",
+        "FILE" => "file",
+        _ => return None,
+    };
+    let key = if flag.key.is_empty() { flag.name } else { flag.key };
+    let mut parts = key.split('.');
+    let first = table.get(parts.next()?)?;
+    let value = parts.try_fold(first, |value, part| value.get(part))?;
+    let values = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
+    let (scheme, _) = values.iter().filter_map(Value::as_str).find_map(|text| text.split_once("://"))?;
+    Some(format!("{key} must be a local {kind}, but it is a URL ({scheme}://…)"))
 }
 
 fn split_list(text: &str) -> Value {

@@ -287,3 +287,22 @@ fn unknown_flags_are_answered_with_the_nearest_one() {
     assert_eq!(usage(&["-addr"]), "pump: -addr needs a value");
     assert_eq!(usage(&["-config-check=x"]), "pump: invalid value \"x\" for -config-check: not true or false");
 }
+
+#[test]
+fn a_url_is_refused_where_only_a_local_path_works() {
+    const PATHS: Program = Program {
+        groups: &[Group::new(
+            "Paths",
+            &[
+                Flag::text("relay", "DIR", "").key("syncer.relay.dir"),
+                Flag::list("store", "DIR,…", ""),
+                Flag::text("out", "PATH", ""),
+            ],
+        )],
+        ..PROGRAM
+    };
+    let load = |arg: &str| format!("{:?}", PATHS.load::<Table>([arg.into()], |_| None));
+    assert!(load("-relay=s3://b/p").contains("syncer.relay.dir must be a local directory"));
+    assert!(load("-store=a,s3://b/p").contains("store must be a local directory"));
+    assert!(load("-relay=a:b").starts_with("Ok") && load("-out=s3://b/p").starts_with("Ok"));
+}
