@@ -46,6 +46,16 @@ pub(crate) fn captured_after(db: &Db) -> Result<Option<CommitTs>, Error> {
 }
 
 impl StoreIdentity {
+    /// The identity of a temporary store with a part of another one.
+    pub(crate) fn of_copy(
+        cluster_id: ClusterId,
+        node_id: NodeId,
+        uuid: StoreUuid,
+        captured_after: Option<CommitTs>,
+    ) -> Self {
+        StoreIdentity { cluster_id, node_id, uuid, incarnation: 0, captured_after, format: meta::FORMAT }
+    }
+
     /// Reads the identity of an existing store.
     pub(crate) fn read(db: &Db, dir: &Path) -> Result<Self, Error> {
         let stamp = read_meta(db, meta::STAMP, meta::Stamp::decode)?

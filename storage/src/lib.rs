@@ -104,4 +104,4 @@ pub use record::{
     Commit, CorruptRange, LookupResult, Prewrite, SchemaEntry, SchemaRelevance, Unresolved, Write,
     WriteCallback, WriteResult,
 };
-pub use store::Store;
+pub use store::{ImportedRecords, Origin, Store};

@@ -63,6 +63,8 @@ pub(crate) struct Shared {
     safe_point: Arc<AtomicU64>,
     /// `None` once the store is closed.
     db: RwLock<Option<Arc<Db>>>,
+    /// The directory of a temporary store. It comes after `db`, so that it is deleted last.
+    pub(crate) temporary_dir: Option<tempfile::TempDir>,
 }
 
 impl Shared {
@@ -104,6 +106,7 @@ impl Shared {
             schema_version: AtomicI64::new(schema_version.0),
             safe_point,
             db: RwLock::new(Some(db)),
+            temporary_dir: None,
         }
     }
 

@@ -17,6 +17,7 @@
 pub(crate) mod bundle;
 pub(crate) mod checked;
 pub(crate) mod keys;
+pub(crate) mod label;
 pub(crate) mod location;
 pub(crate) mod marker;
 pub(crate) mod meta;

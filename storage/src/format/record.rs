@@ -48,6 +48,19 @@ pub(crate) struct Header {
 }
 
 impl Header {
+    /// The header that describes a fragment.
+    pub(crate) fn of(fragment: &Fragment) -> Self {
+        let Fragment { ddl, fake, last, schema_version, sequence, .. } = *fragment;
+        Header {
+            ddl,
+            fake,
+            last,
+            schema_version,
+            sequence,
+            payload_checksum: payload_checksum(&fragment.payload),
+        }
+    }
+
     /// Builds the fragment that this header describes.
     pub(crate) fn fragment(
         self,

@@ -63,6 +63,13 @@ impl Scan {
         })
     }
 
+    /// A scan that has already ended at `through`.
+    pub(crate) fn empty(shared: Arc<Shared>, through: CommitTs) -> Self {
+        let next_key = LogKey::first_fragment_of(RecordId::last_at(through));
+        let (buffered, arena) = Default::default();
+        Scan { shared, through, complete_through: through, next_key, buffered, arena, at_end: true }
+    }
+
     /// Returns the next fragments: up to about `max_bytes`, but at least one. An empty batch ends the scan.
     ///
     /// # Errors

@@ -4,6 +4,7 @@ mod cursor;
 mod error;
 mod metrics;
 mod settings;
+mod sorted_file;
 
 use std::path::{Path, PathBuf};
 
@@ -13,6 +14,7 @@ use crate::Error;
 pub(crate) use cursor::{Cursor, OwnedEntry, ReadPattern};
 use error::db_error;
 pub(crate) use settings::DbSettings;
+pub(crate) use sorted_file::write_sorted_file;
 
 /// A column family. The module `format` describes the entries of each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,9 +1,11 @@
 //! Defines [`Store`], the public API of this crate.
 //!
 //! - `open` opens a store, for writing or only for reading;
-//! - `write`, `capture`, `read`, `schema`, `gc` and `metrics` have the methods of an open store.
+//! - `write`, `capture`, `read`, `schema`, `gc` and `metrics` have the methods of an open store;
+//! - `export` copies records to files for an archive, and reads such files.
 
 mod capture;
+mod export;
 mod gc;
 mod metrics;
 mod open;
@@ -17,6 +19,7 @@ use std::thread::JoinHandle;
 use binlog_types::{ClusterId, NodeId, StoreUuid};
 use parking_lot::Mutex;
 
+pub use self::export::{ImportedRecords, Origin};
 use crate::Error;
 use crate::shared::Shared;
 

@@ -22,7 +22,7 @@ use crate::write::log_writer::LogWriter;
 use crate::write::writer::Writer;
 use crate::{Error, Options, Tuning, recovery};
 
-fn db_settings(tuning: &Tuning, retention: Duration, safe_point: &Arc<AtomicU64>) -> DbSettings {
+pub(super) fn db_settings(tuning: &Tuning, retention: Duration, safe_point: &Arc<AtomicU64>) -> DbSettings {
     DbSettings {
         log_file_bytes: tuning.log_file_bytes,
         memtable_bytes: tuning.prewrite_flush_bytes.max(2 * tuning.log_file_bytes),

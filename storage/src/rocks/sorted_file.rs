@@ -1,0 +1,37 @@
+//! Writes entries to a file outside of any database, and adds such a file to a database.
+
+use std::path::Path;
+
+use rocksdb::{IngestExternalFileOptions, SstFileWriter};
+
+use super::error::db_error;
+use super::{Cf, Db, DbSettings};
+use crate::Error;
+
+/// Appends an entry. Its key must be above all earlier ones.
+pub(crate) type Put<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> Result<(), Error>;
+
+/// Writes the entries that `fill` puts, at least one, with the options of the column family `log`.
+pub(crate) fn write_sorted_file<T>(
+    path: &Path,
+    settings: &DbSettings,
+    fill: impl FnOnce(Put<'_>) -> Result<T, Error>,
+) -> Result<T, Error> {
+    let (options, error) = (settings.family_options(Cf::Log), db_error("export records", path));
+    let mut writer = SstFileWriter::create(&options);
+    writer.open(path).map_err(&error)?;
+    let result = fill(&mut |key, value| writer.put(key, value).map_err(&error))?;
+    writer.finish().map_err(&error)?;
+    Ok(result)
+}
+
+impl Db {
+    /// Moves a file of [`write_sorted_file`] into the column family `log`.
+    pub(crate) fn ingest(&self, path: &Path) -> Result<(), Error> {
+        let mut options = IngestExternalFileOptions::default();
+        options.set_move_files(true);
+        self.db
+            .ingest_external_file_cf_opts(self.family(Cf::Log), &options, vec![path])
+            .map_err(db_error("import records", path))
+    }
+}
