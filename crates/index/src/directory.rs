@@ -34,6 +34,21 @@ impl IndexDirectory {
         IndexDirectory { path: store_path.with_file_name("index"), store }
     }
 
+    /// The index files of a store in any directory.
+    pub fn new(path: PathBuf, store: StoreUuid) -> Self {
+        IndexDirectory { path, store }
+    }
+
+    /// The ranges of the files, in order. Empty if the directory cannot be read.
+    pub fn ranges(&self) -> Vec<Range> {
+        self.files().unwrap_or_default().into_iter().map(|file| file.range).collect()
+    }
+
+    /// The path of the file that covers `range`.
+    pub fn path_of(&self, range: Range) -> PathBuf {
+        self.path.join(format!("{:020}-{:020}.{EXTENSION}", range.after.raw(), range.through.raw()))
+    }
+
     /// Where the files are.
     pub(crate) fn path(&self) -> &Path {
         &self.path
@@ -75,8 +90,8 @@ impl IndexDirectory {
         filters: &[u8],
     ) -> Result<(), Error> {
         outline.store_uuid = self.store.0.to_vec();
-        let name = format!("{:020}-{:020}.{EXTENSION}", outline.after, outline.through);
-        let path = self.path.join(name);
+        let path = self
+            .path_of(Range { after: CommitTs::new(outline.after), through: CommitTs::new(outline.through) });
         let bytes =
             format::encode(&outline, counts, filters).map_err(|problem| Error::damaged(&path, problem))?;
         fs::create_dir_all(&self.path).map_err(Error::file(&self.path))?;

@@ -31,6 +31,6 @@ pub use duplicates::possible_duplicates;
 pub use error::Error;
 pub use indexer::{Indexer, Progress};
 pub use key_hash::fold_text;
-pub use scan::{ScanBatch, SelectiveScan};
+pub use scan::{RecordSource, ScanBatch, SelectiveScan};
 pub use selection::{Counting, RowKey, Selection};
 pub use table_names::table_names;

@@ -10,14 +10,41 @@ use crate::directory::IndexDirectory;
 use crate::plan::Plan;
 use crate::selection::Selection;
 
+/// Where a [`SelectiveScan`] reads the records that it cannot skip.
+pub trait RecordSource {
+    /// Why records cannot be read.
+    type Error: From<Error>;
+
+    /// Records at or below this commit_ts are purged.
+    fn safe_point(&self) -> CommitTs;
+
+    /// Starts to read `range`. The scan may end early, but must cover something.
+    ///
+    /// # Errors
+    /// When the records cannot be read.
+    fn scan_first_part(&mut self, range: Range) -> Result<Scan, Self::Error>;
+}
+
+impl RecordSource for Store {
+    type Error = Error;
+
+    fn safe_point(&self) -> CommitTs {
+        Store::safe_point(self)
+    }
+
+    fn scan_first_part(&mut self, range: Range) -> Result<Scan, Error> {
+        self.scan(range)
+    }
+}
+
 /// Reads the records of a range in order, without those that the index excludes. Like a [`Scan`], it sees the
 /// store as it was at the start.
 ///
 /// The index can only rule records out. So a scan may return records that are not selected, and returns all
 /// records of unindexed ranges.
 #[derive(Debug)]
-pub struct SelectiveScan {
-    store: Store,
+pub struct SelectiveScan<S = Store> {
+    source: S,
     through: CommitTs,
     /// All selected records at or below this commit_ts were returned.
     position: CommitTs,
@@ -70,14 +97,34 @@ impl SelectiveScan {
         let plan = selection
             .map(|selection| Plan::new(store.clone(), directory.clone(), deletes_damaged, selection, range));
         let scan = Some(scan).filter(|_| plan.is_none());
-        Ok(SelectiveScan { store: store.clone(), through, position: range.after, plan, scan })
+        Ok(SelectiveScan { source: store.clone(), through, position: range.after, plan, scan })
+    }
+}
+
+impl<S: RecordSource> SelectiveScan<S> {
+    /// Starts to read records that `store` once had, and that `source` still has.
+    pub fn of_source(
+        source: S,
+        store: &Store,
+        directory: &IndexDirectory,
+        selection: Option<Arc<Selection>>,
+        range: Range,
+    ) -> Self {
+        let plan =
+            selection.map(|selection| Plan::new(store.clone(), directory.clone(), false, selection, range));
+        SelectiveScan { source, through: range.through, position: range.after, plan, scan: None }
+    }
+
+    /// Where the records come from.
+    pub fn source(&self) -> &S {
+        &self.source
     }
 
     /// Returns the next records: up to about `max_bytes`.
     ///
     /// # Errors
     /// As [`Scan::next_batch`].
-    pub fn next_batch(&mut self, max_bytes: usize) -> Result<ScanBatch, Error> {
+    pub fn next_batch(&mut self, max_bytes: usize) -> Result<ScanBatch, S::Error> {
         let mut batch = ScanBatch::default();
         loop {
             if let Some(scan) = &mut self.scan {
@@ -94,18 +141,18 @@ impl SelectiveScan {
                 batch.is_last = true;
                 break;
             }
-            let safe_point = self.store.safe_point();
+            let safe_point = self.source.safe_point();
             if self.position < safe_point {
-                return Err(Error::Purged { safe_point });
+                return Err(Error::Purged { safe_point }.into());
             }
             let remaining = Range { after: self.position, through: self.through };
             let Some(plan) = &mut self.plan else {
-                self.scan = Some(self.store.scan(remaining)?);
+                self.scan = Some(self.source.scan_first_part(remaining)?);
                 continue;
             };
             let step = plan.next_step(remaining);
             if step.is_read {
-                self.scan = Some(self.store.scan(Range { through: step.through, ..remaining })?);
+                self.scan = Some(self.source.scan_first_part(Range { through: step.through, ..remaining })?);
                 continue;
             }
             self.position = step.through;
