@@ -1,0 +1,222 @@
+//! Uploads the records of a store to its archive.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use binlog_bucket::{Bucket, WriterLock};
+use binlog_types::{CommitTs, Gap, GapReason, KnownPumps, Range};
+
+use crate::catalog::{Catalog, Listed};
+use crate::history::SharedArchive;
+use crate::manifest::{FORMAT, Manifest, SchemaFile};
+use crate::names::{Kind, Name};
+use crate::schema::SchemaHistory;
+use crate::snapshot::NOT_ARCHIVED;
+use crate::{Error, History, cleanup};
+
+/// Limits how long one call deletes objects.
+const MAX_DELETIONS: usize = 200;
+/// Limits how long one call uploads files of the index.
+const MAX_INDEX_UPLOADS: usize = 20;
+
+/// What the archive should have next.
+#[derive(Clone, Copy, Debug)]
+pub struct Upload {
+    /// The records at or below this commit_ts expire, unless the store still has them.
+    pub expires_through: CommitTs,
+    /// Where the segment ends at the latest. At most the watermark.
+    pub through: CommitTs,
+    /// About how many bytes of records the segment has at most, before compression.
+    pub max_bytes: usize,
+    /// Whether the pump goes offline at `through`.
+    pub is_final: bool,
+}
+
+/// The only writer of an archive. After an error, connect a new one.
+#[derive(Debug)]
+pub struct Archiver {
+    history: History,
+    archive: Arc<SharedArchive>,
+    lock: WriterLock,
+    manifest: Manifest,
+    objects: Vec<Listed>,
+}
+
+impl Archiver {
+    /// Locks the archive of a history, and reads what it has. From then on, the history can read it. See
+    /// [`Bucket::lock`] for `owner`.
+    ///
+    /// # Errors
+    /// When the history has no archive, or the bucket cannot be read or written.
+    pub fn connect(history: &History, owner: &str) -> Result<Self, Error> {
+        let archive = history.archive.clone().ok_or(Error::NotConnected)?;
+        let lock = archive.cache.bucket.lock(owner)?;
+        let store = history.store();
+        let (manifest, objects) = match Catalog::read(&archive.cache.bucket)? {
+            Some(catalog) => (catalog.manifest, catalog.objects),
+            None => {
+                let manifest = Manifest {
+                    format: FORMAT,
+                    number: 0,
+                    cluster_id: store.cluster_id(),
+                    node_id: store.node_id(),
+                    captured_after: store.captured_after(),
+                    range: Range { after: store.safe_point(), through: store.safe_point() },
+                    begins_after: CommitTs::ZERO,
+                    is_final: false,
+                    gaps: Vec::new(),
+                    peers: Default::default(),
+                    schema: SchemaFile::default(),
+                };
+                (manifest, Vec::new())
+            }
+        };
+        let archiver = Archiver { history: history.clone(), archive, lock, manifest, objects };
+        archiver.show_to_readers();
+        Ok(archiver)
+    }
+
+    fn bucket(&self) -> &Bucket {
+        &self.archive.cache.bucket
+    }
+
+    /// Uploads one segment, if there is something new, and a manifest. Returns the new end of the archive.
+    ///
+    /// # Errors
+    /// When the store or the bucket fails. The archive then is as before, or has the segment.
+    pub fn upload(&mut self, upload: Upload) -> Result<CommitTs, Error> {
+        self.lock.check()?;
+        let store = self.history.store().clone();
+        let Range { after, through: old_end } = self.manifest.range;
+        let safe_point = store.safe_point();
+        let mut range =
+            Range { after: old_end.max(safe_point), through: upload.through.min(store.watermark()) };
+        // Read the gaps before the records. If GC makes the store forget them in between, the export fails.
+        let mut gaps = store.gaps();
+        range.through =
+            if range.is_empty() { range.after } else { self.upload_segment(range, upload.max_bytes)? };
+        // A store that was restored from a copy has gaps where the archive has none. Only a late commit makes a gap afterwards.
+        gaps.retain(|gap| {
+            gap.range.overlaps(range)
+                || gap.reason == GapReason::LateCommit && gap.range.after < range.through
+        });
+        if old_end < safe_point {
+            let lost = Range { after: old_end, through: safe_point };
+            tracing::error!(%lost, "GC has deleted binlogs that were not archived; the archive records a gap");
+            gaps.push(Gap::new(lost, NOT_ARCHIVED));
+        }
+        let peers = store.get_meta(KnownPumps::STORE_KEY)?;
+        let peers = peers.as_deref().and_then(KnownPumps::from_bytes).unwrap_or_default();
+        let mut manifest = Manifest {
+            number: self.manifest.number + 1,
+            node_id: store.node_id(),
+            range: Range { after: after.max(upload.expires_through.min(safe_point)), through: range.through },
+            begins_after: self.history.begins_after()?,
+            is_final: upload.is_final && range.through >= upload.through,
+            peers: peers.iter().map(|(pump, seen)| (pump.clone(), seen)).collect(),
+            ..self.manifest.clone()
+        };
+        manifest.add_gaps(gaps);
+        self.upload_schema(&mut manifest)?;
+        self.upload_index(manifest.range)?;
+        // The store must not forget the schema of a range that may be in the archive.
+        self.history.remember_range(manifest.range)?;
+        self.lock.check()?;
+        let name = Name { first: manifest.number, through: range.through, kind: Kind::Manifest };
+        self.bucket().create(&name.to_string(), &manifest.to_bytes())?;
+        self.objects.push(Listed { name, size: 0 });
+        self.manifest = manifest;
+        self.show_to_readers();
+        Ok(range.through)
+    }
+
+    /// Deletes some of the objects that nobody needs any more.
+    ///
+    /// # Errors
+    /// When the bucket fails. The archiver can still be used.
+    pub fn delete_obsolete(&mut self) -> Result<(), Error> {
+        let Some(catalog) = self.history.catalog() else { return Ok(()) };
+        for name in cleanup::obsolete_objects(&catalog).into_iter().take(MAX_DELETIONS) {
+            self.lock.check()?;
+            self.bucket().delete(&name.to_string())?;
+            self.objects.retain(|object| object.name != name);
+        }
+        self.show_to_readers();
+        Ok(())
+    }
+
+    fn show_to_readers(&self) {
+        let catalog = Arc::new(Catalog::new(self.manifest.clone(), self.objects.clone()));
+        *self.archive.catalog.lock() = Some(catalog);
+    }
+
+    /// Returns the end of the segment.
+    fn upload_segment(&mut self, range: Range, max_bytes: usize) -> Result<CommitTs, Error> {
+        let dir = self.archive.cache.temporary_dir()?;
+        let file = dir.path().join("upload");
+        let Some(range) = self.history.store().export(range, max_bytes, &file)? else {
+            let name = Name::of_range(Kind::NoRecords, range);
+            self.bucket().create(&name.to_string(), &[])?;
+            self.objects.push(Listed { name, size: 0 });
+            return Ok(range.through);
+        };
+        self.upload_file(Name::of_range(Kind::Records, range), &file)?;
+        Ok(range.through)
+    }
+
+    /// Uploads the schema history if it has changed. Also once a day, because a rule of the bucket may delete old objects.
+    fn upload_schema(&mut self, manifest: &mut Manifest) -> Result<(), Error> {
+        let history = SchemaHistory::of(self.history.store())?;
+        let is_current = |object: &Listed| {
+            cleanup::day(object.name.through) == cleanup::day(manifest.range.through)
+                && object.name.kind == Kind::Schema
+                && object.name.to_string() == manifest.schema.name
+        };
+        if history.sha256 != manifest.schema.sha256 || !self.objects.iter().any(is_current) {
+            let name = Name { first: manifest.number, through: manifest.range.through, kind: Kind::Schema };
+            // An earlier attempt may have left other content under this name. No manifest refers to that.
+            if let Err(error) = history.upload(self.bucket(), &name.to_string()) {
+                if !matches!(error, binlog_bucket::Error::Exists { .. }) {
+                    return Err(error.into());
+                }
+                self.bucket().delete(&name.to_string())?;
+                history.upload(self.bucket(), &name.to_string())?;
+            }
+            self.objects.push(Listed { name, size: 0 });
+            manifest.schema.name = name.to_string();
+        }
+        (manifest.schema.version, manifest.schema.sha256) = (history.version, history.sha256);
+        Ok(())
+    }
+
+    /// Uploads the new files of the index that end in `archived`.
+    fn upload_index(&mut self, archived: Range) -> Result<(), Error> {
+        let index = self.history.index.clone();
+        let is_index = |name: &Name| name.kind == Kind::Index;
+        let known: HashSet<Range> =
+            self.objects.iter().map(|object| object.name).filter(is_index).map(Name::range).collect();
+        let new = index
+            .ranges()
+            .into_iter()
+            .filter(|range| archived.contains(range.through) && !known.contains(range));
+        for range in new.take(MAX_INDEX_UPLOADS) {
+            match self.upload_file(Name::of_range(Kind::Index, range), &index.path_of(range)) {
+                // The indexer has deleted it in the meantime.
+                Err(Error::File { .. } | Error::Bucket(binlog_bucket::Error::Local(_))) => {}
+                result => result?,
+            }
+        }
+        Ok(())
+    }
+
+    fn upload_file(&mut self, name: Name, path: &std::path::Path) -> Result<(), Error> {
+        let size = path.metadata().map_err(Error::file(path))?.len();
+        match self.bucket().upload(&name.to_string(), path) {
+            // An earlier attempt has written the same records. RocksDB's files also contain the time.
+            Ok(()) | Err(binlog_bucket::Error::Exists { .. }) => {}
+            Err(error) => return Err(error.into()),
+        }
+        self.objects.push(Listed { name, size });
+        Ok(())
+    }
+}

@@ -1,0 +1,110 @@
+//! Downloads segments, and keeps the last ones on the disk.
+
+use std::collections::VecDeque;
+use std::fs::File;
+use std::io::{self, BufReader};
+use std::path::{Path, PathBuf};
+
+use binlog_bucket::Bucket;
+use binlog_storage::{ErrorKind, ImportedRecords, Origin};
+use parking_lot::Mutex;
+use tempfile::TempDir;
+
+use crate::Error;
+use crate::catalog::Listed;
+use crate::names::Name;
+
+const SEGMENT_FILE: &str = "segment";
+const MAX_BYTES: u64 = 512 << 20;
+/// Each segment is an open database, with its files.
+const MAX_SEGMENTS: usize = 8;
+
+/// The objects of one archive on the local disk. Beyond its limits, each scan keeps the segment that it reads, and the next.
+#[derive(Debug)]
+pub(crate) struct Cache {
+    pub(crate) bucket: Bucket,
+    origin: Origin,
+    /// Where the temporary directories are.
+    parent: PathBuf,
+    /// The segment that was used last is at the back.
+    segments: Mutex<VecDeque<(Listed, ImportedRecords)>>,
+}
+
+impl Cache {
+    pub(crate) fn new(bucket: Bucket, origin: Origin, parent: &Path) -> Self {
+        Cache { bucket, origin, parent: parent.to_owned(), segments: Mutex::default() }
+    }
+
+    pub(crate) fn temporary_dir(&self) -> Result<TempDir, Error> {
+        tempfile::Builder::new()
+            .prefix("archive-")
+            .tempdir_in(&self.parent)
+            .map_err(Error::file(&self.parent))
+    }
+
+    pub(crate) fn download(&self, name: Name, path: &Path) -> Result<(), Error> {
+        let mut reader = BufReader::with_capacity(1 << 20, self.bucket.reader(&name.to_string())?);
+        let copied = File::create(path).and_then(|mut file| io::copy(&mut reader, &mut file));
+        copied.map(drop).map_err(Error::file(path))
+    }
+
+    pub(crate) fn has(&self, name: Name) -> bool {
+        self.segments.lock().iter().any(|(kept, _)| kept.name == name)
+    }
+
+    /// Downloads a segment into a directory of its own.
+    pub(crate) fn download_segment(&self, name: Name) -> Result<TempDir, Error> {
+        let dir = self.temporary_dir()?;
+        self.download(name, &dir.path().join(SEGMENT_FILE))?;
+        Ok(dir)
+    }
+
+    /// Opens a segment with records. The caller may have downloaded it already.
+    pub(crate) fn segment(
+        &self,
+        segment: Listed,
+        downloaded: Option<TempDir>,
+    ) -> Result<ImportedRecords, Error> {
+        let records = match self.take(segment.name) {
+            Some(records) => records,
+            None => {
+                let dir = downloaded.map_or_else(|| self.download_segment(segment.name), Ok)?;
+                let file = dir.path().join(SEGMENT_FILE);
+                ImportedRecords::open(dir, &file, self.origin.clone(), segment.name.range())
+                    .map_err(|error| self.explain(segment.name, error))?
+            }
+        };
+        // Closing a database takes time, so do it without the lock.
+        let mut evicted = Vec::new();
+        let mut segments = self.segments.lock();
+        segments.push_back((segment, records.clone()));
+        while segments.len() > MAX_SEGMENTS
+            || segments.iter().map(|(kept, _)| kept.size).sum::<u64>() > MAX_BYTES
+        {
+            evicted.extend(segments.pop_front());
+        }
+        drop(segments);
+        Ok(records)
+    }
+
+    fn take(&self, name: Name) -> Option<ImportedRecords> {
+        let mut segments = self.segments.lock();
+        let index = segments.iter().position(|(kept, _)| kept.name == name)?;
+        segments.remove(index).map(|(_, records)| records)
+    }
+
+    /// Names the object if the error says that it is damaged. Also forgets it, because somebody may repair it.
+    pub(crate) fn explain(&self, name: Name, error: binlog_storage::Error) -> Error {
+        if error.kind() != ErrorKind::Corrupted {
+            return error.into();
+        }
+        self.take(name);
+        let problem = match error {
+            binlog_storage::Error::Corrupt { problem, .. } => problem,
+            other => other.to_string(),
+        };
+        // RocksDB goes on with the path of the temporary file.
+        let problem = problem.split(" in /").next().unwrap_or_default().trim().to_owned();
+        Error::Damaged { url: self.bucket.url().join(&name.to_string()).without_options(), problem }
+    }
+}

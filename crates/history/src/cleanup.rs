@@ -1,0 +1,36 @@
+//! Decides which objects of an archive nobody needs any more.
+
+use binlog_types::CommitTs;
+
+use crate::catalog::Catalog;
+use crate::names::{Kind, Name};
+
+const DAY_MILLIS: u64 = 86_400_000;
+/// A reader may have listed a manifest shortly before the next one came. So a manifest stays for this long after that.
+const GRACE_MILLIS: u64 = 3_600_000;
+
+/// The number of the day, in UTC.
+pub(crate) fn day(ts: CommitTs) -> u64 {
+    ts.ts().physical() / DAY_MILLIS
+}
+
+/// The expired objects, and the manifests and schema histories that later ones replace.
+///
+/// The last manifest and schema history of each day stay. If later ones are lost, the archive can be read up to that day.
+pub(crate) fn obsolete_objects(catalog: &Catalog) -> Vec<Name> {
+    let range = catalog.manifest.range;
+    let has_expired = |name: &Name| name.through <= range.after;
+    let names = |kind| catalog.of_kind(kind).map(|object| object.name);
+    let ranges = [Kind::Records, Kind::NoRecords, Kind::Index].into_iter().flat_map(names);
+    let mut obsolete: Vec<Name> = ranges.filter(has_expired).collect();
+    for kind in [Kind::Manifest, Kind::Schema] {
+        for (name, next) in names(kind).zip(names(kind).skip(1)) {
+            let is_replaced = next.through.ts() < range.through.ts().minus_millis(GRACE_MILLIS);
+            let is_in_use = name.to_string() == catalog.manifest.schema.name;
+            if is_replaced && !is_in_use && (has_expired(&name) || day(name.through) == day(next.through)) {
+                obsolete.push(name);
+            }
+        }
+    }
+    obsolete
+}

@@ -1,0 +1,35 @@
+//! A pump's history: the records in its store, and the older ones in its archive.
+//!
+//! The archive is a folder in a bucket. The pump uploads its records there, one *segment* after another.
+//!
+//! - [`Archiver`] writes the archive.
+//! - [`History`] is a store together with its archive. A [`Snapshot`] of it tells its gaps, and starts a [`HistoryScan`].
+//! - [`Archive`] opens the archive of a pump that is gone.
+//!
+//! `names.rs` describes the objects.
+//!
+//! **Invariant:** the newest manifest says what the archive has. It is uploaded after everything that it refers to, and
+//! before anything that it gives up is deleted.
+//!
+//! **Invariant:** each commit_ts in the manifest's range is in a segment, or in a gap.
+
+mod archive;
+mod archiver;
+mod cache;
+mod catalog;
+mod cleanup;
+mod error;
+mod history;
+mod manifest;
+mod names;
+mod scan;
+mod schema;
+mod snapshot;
+
+pub use archive::Archive;
+pub use archiver::{Archiver, Upload};
+pub use error::Error;
+pub use history::History;
+pub use names::is_archive_folder;
+pub use scan::HistoryScan;
+pub use snapshot::Snapshot;

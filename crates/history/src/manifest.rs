@@ -1,0 +1,89 @@
+//! The manifest of an archive: everything that a reader must know before it reads records.
+
+use std::collections::BTreeMap;
+
+use binlog_bucket::Bucket;
+use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, SchemaVersion, Ts};
+use serde::{Deserialize, Serialize};
+
+use crate::Error;
+use crate::names::Name;
+
+/// Readers refuse later formats.
+pub(crate) const FORMAT: u32 = 1;
+/// Above this number, neighbouring gaps are merged.
+const MAX_GAPS: usize = 10_000;
+
+/// Describes the whole archive, so a reader needs only the newest manifest.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Manifest {
+    pub(crate) format: u32,
+    pub(crate) number: u64,
+    pub(crate) cluster_id: ClusterId,
+    pub(crate) node_id: NodeId,
+    pub(crate) captured_after: Option<CommitTs>,
+    /// What the archive has. Earlier records have expired, or were purged before the archive began.
+    pub(crate) range: Range,
+    /// The pump received its first binlog after this. 0: not known.
+    pub(crate) begins_after: CommitTs,
+    /// Whether the pump went offline at the end of the range, so that it has no later records.
+    pub(crate) is_final: bool,
+    /// The gaps of the store, in order of their start.
+    pub(crate) gaps: Vec<Gap>,
+    /// The other pumps, and when each was last seen.
+    pub(crate) peers: BTreeMap<NodeId, Ts>,
+    pub(crate) schema: SchemaFile,
+}
+
+/// The object with the schema history.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SchemaFile {
+    pub(crate) name: String,
+    /// The history is complete up to this version.
+    pub(crate) version: SchemaVersion,
+    /// Of the content before compression.
+    pub(crate) sha256: String,
+}
+
+#[derive(Deserialize)]
+struct OnlyFormat {
+    format: u32,
+}
+
+impl Manifest {
+    pub(crate) fn read(bucket: &Bucket, name: Name) -> Result<Self, Error> {
+        let name = name.to_string();
+        let bytes = bucket.read(&name)?;
+        let damaged = |error| {
+            let problem = format!("{error}. If you move this manifest away, the one before it counts");
+            Error::unusable(bucket, &name, problem)
+        };
+        let OnlyFormat { format } = serde_json::from_slice(&bytes).map_err(damaged)?;
+        if format > FORMAT {
+            let problem =
+                format!("it has format {format}, this version reads up to {FORMAT}: use the newer version");
+            return Err(Error::unusable(bucket, &name, problem));
+        }
+        serde_json::from_slice(&bytes).map_err(damaged)
+    }
+
+    pub(crate) fn to_bytes(&self) -> Vec<u8> {
+        serde_json::to_vec_pretty(self).expect("a manifest has only texts as keys")
+    }
+
+    /// Adds gaps, and forgets those before the range.
+    pub(crate) fn add_gaps(&mut self, gaps: impl IntoIterator<Item = Gap>) {
+        self.gaps.extend(gaps);
+        self.gaps.retain(|gap| gap.range.through > self.range.after);
+        // Of gaps with the same start, the longest comes first.
+        self.gaps.sort_by_key(|gap| (gap.range.after, std::cmp::Reverse(gap.range.through)));
+        self.gaps.dedup_by(|gap, earlier| earlier.range.covers(gap.range));
+        while self.gaps.len() > MAX_GAPS {
+            let merge = |pair: &[Gap]| {
+                let range = Range { after: pair[0].range.after, through: pair[pair.len() - 1].range.through };
+                Gap::new(range, "several gaps")
+            };
+            self.gaps = self.gaps.chunks(2).map(merge).collect();
+        }
+    }
+}

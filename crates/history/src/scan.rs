@@ -1,0 +1,192 @@
+//! Reads a range from the archive, and continues in the store.
+
+use std::sync::Arc;
+use std::thread::JoinHandle;
+
+use binlog_index::{IndexDirectory, RecordSource, ScanBatch, Selection, SelectiveScan};
+use binlog_storage::{ImportedRecords, Scan, Store};
+use binlog_types::{CommitTs, Range};
+use tempfile::TempDir;
+
+use crate::catalog::Catalog;
+use crate::history::SharedArchive;
+use crate::names::{Kind, Name};
+use crate::{Error, Snapshot};
+
+/// About how much of the archive's index a scan downloads at once.
+const INDEX_BYTES: u64 = 64 << 20;
+const INDEX_FILES: usize = 24;
+
+/// Reads the records of a range in order. With a selection, it downloads only segments that the index does not exclude.
+#[derive(Debug)]
+pub struct HistoryScan {
+    snapshot: Snapshot,
+    /// What is left after the current part.
+    remaining: Range,
+    selection: Option<Arc<Selection>>,
+    deletes_damaged: bool,
+    part: Option<Part>,
+}
+
+#[derive(Debug)]
+enum Part {
+    Archived { scan: Box<SelectiveScan<Segments>>, _index: Option<TempDir> },
+    Stored(Box<SelectiveScan>),
+}
+
+impl HistoryScan {
+    pub(crate) fn new(
+        snapshot: Snapshot,
+        range: Range,
+        selection: Option<Arc<Selection>>,
+        deletes_damaged: bool,
+    ) -> Self {
+        let through = range.through.min(snapshot.history.store().watermark()).max(range.after);
+        HistoryScan {
+            snapshot,
+            remaining: Range { through, ..range },
+            selection,
+            deletes_damaged,
+            part: None,
+        }
+    }
+
+    /// Returns the next records: up to about `max_bytes`.
+    ///
+    /// # Errors
+    /// As [`Scan::next_batch`], or when a segment cannot be read.
+    pub fn next_batch(&mut self, max_bytes: usize) -> Result<ScanBatch, Error> {
+        let mut part = match self.part.take() {
+            Some(part) => part,
+            None => self.open_part()?,
+        };
+        let batch = match &mut part {
+            Part::Archived { scan, .. } => {
+                scan.next_batch(max_bytes).map_err(|error| scan.source().explain(error))
+            }
+            Part::Stored(scan) => scan.next_batch(max_bytes).map_err(Error::from),
+        };
+        self.part = Some(part).filter(|_| !batch.as_ref().is_ok_and(|batch| batch.is_last));
+        batch.map(|batch| ScanBatch { is_last: batch.is_last && self.remaining.is_empty(), ..batch })
+    }
+
+    fn open_part(&mut self) -> Result<Part, Error> {
+        let (history, selection) = (&self.snapshot.history, self.selection.clone());
+        let mut range = self.remaining;
+        let part = if range.after >= self.snapshot.stored_after {
+            let scan =
+                SelectiveScan::new(history.store(), &history.index, self.deletes_damaged, selection, range)?;
+            Part::Stored(Box::new(scan))
+        } else {
+            range.through = range.through.min(self.snapshot.stored_after);
+            let segments = Segments::new(&self.snapshot, range.after)?;
+            let dir = selection.as_ref().map(|_| segments.archive.cache.temporary_dir()).transpose()?;
+            let mut index = history.index.clone();
+            if let Some(dir) = &dir {
+                index = IndexDirectory::new(dir.path().to_owned(), history.store().uuid());
+                range.through = segments.download_index(range, &index)?;
+            }
+            let scan = SelectiveScan::of_source(segments, history.store(), &index, selection, range);
+            Part::Archived { scan: Box::new(scan), _index: dir }
+        };
+        self.remaining.after = range.through;
+        Ok(part)
+    }
+}
+
+/// The segments of an archive, for one scan.
+#[derive(Debug)]
+pub(crate) struct Segments {
+    store: Store,
+    archive: Arc<SharedArchive>,
+    catalog: Arc<Catalog>,
+    current: Option<(Name, ImportedRecords)>,
+    /// The download of the segment after the current one.
+    next: Option<(Name, JoinHandle<Result<TempDir, Error>>)>,
+}
+
+impl Segments {
+    /// Checks that the archive has the records just above `after`.
+    pub(crate) fn new(snapshot: &Snapshot, after: CommitTs) -> Result<Self, Error> {
+        let safe_point = snapshot.safe_point();
+        if after < safe_point {
+            return Err(binlog_storage::Error::Purged { safe_point }.into());
+        }
+        let (archive, catalog) =
+            snapshot.history.archive.clone().zip(snapshot.catalog.clone()).ok_or(Error::NotConnected)?;
+        Ok(Segments { store: snapshot.history.store().clone(), archive, catalog, current: None, next: None })
+    }
+
+    /// Downloads the index of the first part of `range`. Returns the end of that part.
+    fn download_index(&self, range: Range, index: &IndexDirectory) -> Result<CommitTs, Error> {
+        let mut bytes = 0;
+        let files = self.catalog.of_kind(Kind::Index).filter(|file| file.name.range().overlaps(range));
+        for (count, file) in (1..).zip(files) {
+            match self.archive.cache.download(file.name, &index.path_of(file.name.range())) {
+                Err(error) if error.is_transient() => return Err(error),
+                Err(error) => {
+                    tracing::warn!(%error, "cannot use a file of the index; reading all binlogs of its range")
+                }
+                Ok(()) => bytes += file.size,
+            }
+            if bytes >= INDEX_BYTES || count >= INDEX_FILES {
+                return Ok(file.name.through.min(range.through));
+            }
+        }
+        Ok(range.through)
+    }
+
+    /// Reads `range` up to the end of its first segment or gap. With `reads_ahead`, downloads the next segment meanwhile.
+    pub(crate) fn open(&mut self, range: Range, reads_ahead: bool) -> Result<Scan, Error> {
+        let empty_through =
+            |end: CommitTs| self.store.empty_scan(Range { through: end.min(range.through), ..range });
+        let segment = match self.catalog.segment_after(range.after) {
+            None => return Ok(empty_through(range.through)),
+            Some(later) if later.name.range().after > range.after => {
+                return Ok(empty_through(later.name.range().after));
+            }
+            Some(empty) if empty.name.kind == Kind::NoRecords => {
+                return Ok(empty_through(empty.name.through));
+            }
+            Some(segment) => segment,
+        };
+        let records = match self.current.take().filter(|(name, _)| *name == segment.name) {
+            Some((_, records)) => records,
+            None => {
+                let download = self.next.take().filter(|(name, _)| *name == segment.name);
+                let downloaded = download.and_then(|(_, thread)| thread.join().ok()).transpose()?;
+                self.archive.cache.segment(segment, downloaded)?
+            }
+        };
+        let next = self.catalog.segment_after(segment.name.through).map(|next| next.name);
+        let is_needed = |next: &Name| next.kind == Kind::Records && !self.archive.cache.has(*next);
+        if let Some(next) =
+            next.filter(|_| reads_ahead && segment.name.through < range.through).filter(is_needed)
+        {
+            let (archive, thread) =
+                (Arc::clone(&self.archive), std::thread::Builder::new().name("download".to_owned()));
+            self.next =
+                thread.spawn(move || archive.cache.download_segment(next)).ok().map(|thread| (next, thread));
+        }
+        Ok(self.current.insert((segment.name, records)).1.scan(range)?)
+    }
+
+    fn explain(&self, error: Error) -> Error {
+        match (error, &self.current) {
+            (Error::Store(error), Some((name, _))) => self.archive.cache.explain(*name, error),
+            (error, _) => error,
+        }
+    }
+}
+
+impl RecordSource for Segments {
+    type Error = Error;
+
+    fn safe_point(&self) -> CommitTs {
+        self.catalog.manifest.range.after
+    }
+
+    fn scan_first_part(&mut self, range: Range) -> Result<Scan, Error> {
+        self.open(range, true)
+    }
+}

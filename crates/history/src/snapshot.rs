@@ -1,0 +1,93 @@
+//! What a history has at one moment.
+
+use std::sync::Arc;
+
+use binlog_index::Selection;
+use binlog_storage::Scan;
+use binlog_types::{CommitTs, Gap, GapReason, Range};
+
+use crate::catalog::Catalog;
+use crate::scan::Segments;
+use crate::{Error, History, HistoryScan};
+
+/// The reason of a gap between the end of the archive and the start of the store.
+pub(crate) const NOT_ARCHIVED: &str = "GC deleted the binlogs before they were archived";
+
+/// A history at one moment.
+///
+/// **Invariant:** a scan of a snapshot leaves out only what the same snapshot reports as a gap. If records disappear
+/// later, the scan fails.
+#[derive(Clone, Debug)]
+pub struct Snapshot {
+    pub(crate) history: History,
+    /// The safe point of the store. Earlier records come from the archive.
+    pub(crate) stored_after: CommitTs,
+    pub(crate) catalog: Option<Arc<Catalog>>,
+}
+
+impl Snapshot {
+    /// Records at or below this commit_ts are neither in the store nor in the archive.
+    pub fn safe_point(&self) -> CommitTs {
+        let archived = match &self.catalog {
+            Some(catalog) => Some(catalog.manifest.range),
+            None => self.history.archive.as_ref().and_then(|archive| archive.remembered),
+        };
+        archived
+            .filter(|range| !range.is_empty())
+            .map_or(self.stored_after, |range| range.after.min(self.stored_after))
+    }
+
+    /// All gaps, in order of their start.
+    pub fn gaps(&self) -> Vec<Gap> {
+        let mut gaps = self.history.store().gaps();
+        gaps.retain(|gap| !self.is_only_purged(gap));
+        gaps.extend(self.archive_gaps());
+        gaps.sort_by_key(|gap| gap.range.after);
+        gaps.dedup();
+        gaps
+    }
+
+    /// The first gap that overlaps `range`, and for which `is_known` returns `false`.
+    pub fn first_gap(&self, range: Range, is_known: impl Fn(&Gap) -> bool) -> Option<Gap> {
+        let stored = self.history.store().first_gap(range, |gap| is_known(gap) || self.is_only_purged(gap));
+        if range.after >= self.stored_after {
+            return stored;
+        }
+        let archived = self.archive_gaps().find(|gap| gap.range.overlaps(range) && !is_known(gap));
+        archived.into_iter().chain(stored).min_by_key(|gap| gap.range.after)
+    }
+
+    /// Whether the store reports this gap only because GC did not wait for a drainer. The archive may have the records.
+    fn is_only_purged(&self, gap: &Gap) -> bool {
+        let safe_point = self.safe_point();
+        gap.reason == GapReason::Purged && safe_point < self.stored_after && gap.range.through > safe_point
+    }
+
+    /// The gaps in the part that is read from the archive.
+    fn archive_gaps(&self) -> impl Iterator<Item = Gap> {
+        let archived = Range { after: self.safe_point(), through: self.stored_after };
+        self.catalog.iter().filter(move |_| !archived.is_empty()).flat_map(move |catalog| {
+            let between = Range { after: catalog.manifest.range.through, through: archived.through };
+            let between = Some(Gap::new(between, NOT_ARCHIVED)).filter(|gap| !gap.range.is_empty());
+            catalog.gaps.iter().filter(move |gap| gap.range.overlaps(archived)).cloned().chain(between)
+        })
+    }
+
+    /// Reads the records of `range` that `selection` needs, up to the watermark. `None`: all. With `deletes_damaged`, deletes
+    /// damaged files of the store's index.
+    pub fn scan(self, range: Range, selection: Option<Arc<Selection>>, deletes_damaged: bool) -> HistoryScan {
+        HistoryScan::new(self, range, selection, deletes_damaged)
+    }
+
+    /// Reads the first part of `range`: one segment, or all that is in the store. [`Scan::through`] says where it ends.
+    ///
+    /// # Errors
+    /// When the start of the range is purged, or its segment cannot be read.
+    pub fn scan_first_part(&self, range: Range) -> Result<Scan, Error> {
+        if range.after >= self.stored_after {
+            return Ok(self.history.store().scan(range)?);
+        }
+        let archived = Range { after: range.after, through: range.through.min(self.stored_after) };
+        Segments::new(self, range.after)?.open(archived, false)
+    }
+}
