@@ -9,6 +9,7 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 
 use crate::Error;
+use crate::archive::settings::ArchiveSettings;
 use crate::capture::settings::CaptureSettings;
 use crate::free_space::SpaceProbe;
 
@@ -93,6 +94,13 @@ pub struct Config {
     /// no limit.
     #[serde(deserialize_with = "text_or_number")]
     pub gc_hard_cap: String,
+    /// The URL of the archive. Empty: none.
+    pub archive: String,
+    /// How long the archive keeps binlogs: a number of days, or a duration. `0`: for ever.
+    #[serde(deserialize_with = "text_or_number")]
+    pub archive_days: String,
+    /// The time between two uploads to the archive, as a duration.
+    pub archive_interval: String,
     /// How to answer a drainer that asks for purged binlogs.
     pub purged_pull: PurgedPull,
     /// How long a closing pump waits for drainers, as a duration. `0`: no limit.
@@ -152,6 +160,9 @@ impl Default for Config {
             heartbeat_interval: 2,
             gc: "7".to_owned(),
             gc_hard_cap: String::new(),
+            archive: String::new(),
+            archive_days: "90".to_owned(),
+            archive_interval: "5m".to_owned(),
             purged_pull: PurgedPull::Error,
             drain_timeout: "0".to_owned(),
             accept_loss: String::new(),
@@ -189,6 +200,7 @@ pub(crate) struct Settings {
     pub(crate) retention: Retention,
     /// How long GC keeps binlogs that a drainer has not read. None: no limit.
     pub(crate) retention_limit: Option<Retention>,
+    pub(crate) archive: Option<ArchiveSettings>,
     pub(crate) purged_pull: PurgedPull,
     /// How long a closing pump waits for drainers. None: no limit.
     pub(crate) drain_timeout: Option<Duration>,
@@ -306,6 +318,8 @@ impl Config {
             heartbeat_interval: positive_seconds("heartbeat-interval", heartbeat_interval)?,
             retention,
             retention_limit,
+            archive: ArchiveSettings::parse(&self.archive, &self.archive_days, &self.archive_interval)
+                .map_err(invalid)?,
             purged_pull: self.purged_pull,
             drain_timeout,
             accepted_loss,

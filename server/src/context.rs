@@ -6,13 +6,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use binlog_cluster::{JobRequests, Registry, RunningNode};
-use binlog_index::IndexDirectory;
+use binlog_history::History;
 use binlog_storage::Store;
 use binlog_types::{ClockHandle, ClusterId, JobId, SchemaVersion, Ts};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
+use crate::archive::control::ArchiveControl;
 use crate::budget::Budget;
 use crate::config::Settings;
 use crate::drain::DrainControl;
@@ -32,8 +33,9 @@ pub(crate) struct Context {
     pub(crate) clock: ClockHandle,
     pub(crate) node: RunningNode,
     pub(crate) store: Store,
-    /// Tells scans which parts of the store they can skip.
-    pub(crate) index: IndexDirectory,
+    /// The store with its index and its archive. Readers use this.
+    pub(crate) history: History,
+    pub(crate) archive: ArchiveControl,
     pub(crate) registry: Registry,
     pub(crate) time: TimeSource,
     pub(crate) run_time: Mutex<RunTime>,

@@ -4,6 +4,7 @@
 //! DATA-DIR/.lock        locked while the pump runs
 //! DATA-DIR/.node        the node's name
 //! DATA-DIR/binlog/      the store
+//! DATA-DIR/archive/     temporary copies of objects of the archive
 //! DATA-DIR/kv/, value/  the files of a pump of the Go version ("the original"), if one ran here before
 //! ```
 //!
@@ -75,6 +76,18 @@ impl DataDir {
 
     pub(crate) fn store_path(&self) -> PathBuf {
         self.path.join("binlog")
+    }
+
+    /// Returns the directory for temporary copies of archived objects, without those of the last run.
+    pub(crate) fn empty_archive_cache(&self) -> Result<PathBuf, Error> {
+        let path = self.path.join("archive");
+        let entries = fs::create_dir_all(&path).and_then(|()| fs::read_dir(&path));
+        for entry in entries.map_err(Error::file("create", &path))?.flatten() {
+            if entry.file_name().to_string_lossy().starts_with("archive-") {
+                fs::remove_dir_all(entry.path()).map_err(Error::file("delete", entry.path()))?;
+            }
+        }
+        Ok(path)
     }
 
     pub(crate) fn path(&self) -> &Path {

@@ -30,7 +30,7 @@ pub(crate) struct DrainStatus {
     until: u64,
     /// The drainers that have not read up to `until`.
     pub(crate) drainers: Vec<LaggingDrainer>,
-    /// The error from reading the drainers' checkpoints. Empty if the read succeeded.
+    /// Why the drainers' checkpoints cannot be read, or that the archive is behind. Otherwise empty.
     error: String,
 }
 
@@ -74,7 +74,7 @@ impl DrainControl {
     }
 }
 
-/// Waits until all transactions of this pump have ended and every drainer that is not offline has read them. Waits at most for `drain-timeout`.
+/// Waits until all transactions of this pump have ended and every drainer that is not offline has read them, and the archive has them. Waits at most for `drain-timeout`.
 pub(crate) async fn wait_until_drained(context: &SharedContext) -> DrainResult {
     *context.drain.status.lock() = Some(DrainStatus::default());
     let time_limit = async {
@@ -100,13 +100,20 @@ async fn wait_for_drainers(context: &SharedContext) {
             Ok(drainers) => {
                 status.drainers = lagging_drainers(&drainers, final_ts);
                 if status.drainers.is_empty() {
-                    return;
+                    break;
                 }
             }
             Err(error) => status.error = error.to_string(),
         }
         reporter.report(context, status);
         sleep(CHECKPOINT_POLL_INTERVAL).await;
+    }
+    if context.settings.archive.is_some() {
+        tracing::info!("waiting until the archive has all binlogs");
+        let error = "the archive does not have all binlogs yet".to_owned();
+        *context.drain.status.lock() =
+            Some(DrainStatus { until: final_ts.raw(), error, ..DrainStatus::default() });
+        context.archive.finish(final_ts).await;
     }
 }
 

@@ -59,6 +59,9 @@ pub enum Error {
     /// The first capture cannot begin.
     #[error("cannot capture from TiKV: {0}")]
     Capture(binlog_capture::Error),
+    /// The bucket of the archive refuses the pump.
+    #[error("archive: {0}")]
+    Archive(binlog_history::Error),
     /// The pump cannot listen on its address.
     #[error("cannot listen on {addr}: {cause}")]
     Listen {

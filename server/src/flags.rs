@@ -15,11 +15,15 @@ pub const PROGRAM: Program = Program {
             "Read the changes from TiKV, for TiDB 8.4 and later:",
             "pump -capture -pd-urls http://pd:2379 -data-dir /data/pump",
         ),
+        (
+            "Keep 90 days in a bucket:",
+            "pump -pd-urls http://pd:2379 -data-dir /data/pump -archive s3://b/binlog",
+        ),
         ("Run without PD, on one machine:", "pump -cluster-dir /data/cluster -data-dir /data/pump"),
     ],
     commands: &[],
     env_prefix: "PUMP_",
-    groups: &[CLUSTER, CAPTURE, STORE, SERVING, HTTP, TLS, LOG, COMPATIBILITY],
+    groups: &[CLUSTER, CAPTURE, STORE, ARCHIVE, SERVING, HTTP, TLS, LOG, COMPATIBILITY],
     flags_of_other_commands: &[],
 };
 
@@ -110,6 +114,29 @@ const STORE: Group = Group::new(
         .default("true"),
         Flag::in_file("storage.slow_write_threshold", "SECONDS", "Log writes that take longer than this.")
             .default("1"),
+    ],
+);
+
+const ARCHIVE: Group = Group::new(
+    "Archive",
+    &[
+        Flag::text(
+            "archive",
+            "URL",
+            "Upload the binlogs to s3://BUCKET/PREFIX. Readers find them there after GC. All pumps can use the same URL.",
+        ),
+        Flag::text(
+            "archive-days",
+            "DAYS",
+            "How long the archive keeps binlogs: days, or a duration. 0: for ever.",
+        )
+        .default("90"),
+        Flag::text(
+            "archive-interval",
+            "DURATION",
+            "How often the pump uploads. If its disk is lost, so are the binlogs since the last upload.",
+        )
+        .default("5m"),
     ],
 );
 

@@ -1,4 +1,5 @@
-//! Deletes binlogs that are older than the retention and that no drainer needs, unless an operator holds them.
+//! Deletes binlogs that are older than the retention and that no drainer needs, unless an operator holds them. With an archive,
+//! binlogs also stay until they are uploaded.
 
 use std::time::Duration;
 
@@ -14,6 +15,8 @@ use crate::run_time::RunTime;
 /// The delay before the first GC. It avoids the busy time after startup, but a pump that restarts often still runs GC.
 const FIRST_RUN_AFTER: Duration = Duration::from_secs(90);
 const GC_INTERVAL: Duration = Duration::from_secs(3600);
+/// How long the store keeps the schema history of an archive that is turned off: a year.
+const ARCHIVE_PAUSE_MILLIS: u64 = 365 * 24 * 3_600_000;
 
 /// What one run of GC deletes.
 #[derive(Debug, PartialEq)]
@@ -43,6 +46,22 @@ fn make_plan(
     let target = position_at_age(retention).min(read_by_all.max(beyond_limit));
     let losing_drainers = active_drainers().filter(|node| checkpoint(node) < target).cloned().collect();
     GcPlan { target, losing_drainers }
+}
+
+impl GcPlan {
+    /// Keeps the records after the `archived` range, unless the disk is full.
+    fn wait_for_archive(&mut self, archived: Range, has_full_disk: bool) {
+        if self.target > archived.through && !has_full_disk {
+            tracing::warn!(archived = %archived.through, "GC keeps old binlogs, because the archive does not have them yet");
+            self.target = archived.through;
+        }
+        // A drainer reads on in the archive.
+        let target = self.target;
+        self.losing_drainers.retain(|node| {
+            let unread = Range { after: checkpoint(node), through: target };
+            !unread.is_empty() && !archived.covers(unread)
+        });
+    }
 }
 
 /// The position up to which a drainer has read.
@@ -87,7 +106,15 @@ async fn delete_old_binlogs(context: &SharedContext) {
     }
     let run_time = context.run_time.lock().clone();
     let (retention, retention_limit) = (context.settings.retention, context.settings.retention_limit);
-    let plan = make_plan(context.store.watermark(), &run_time, retention, retention_limit, &drainers);
+    let mut plan = make_plan(context.store.watermark(), &run_time, retention, retention_limit, &drainers);
+    if let Some(archive) = &context.settings.archive {
+        let expired = archive.retention.map(|age| run_time.position_at_age(context.store.watermark(), age));
+        *context.archive.expires_through.lock() = expired.unwrap_or_default();
+        plan.wait_for_archive(
+            context.history.archived_range().unwrap_or_default(),
+            context.disk.shortage().is_some(),
+        );
+    }
     if plan.target <= context.store.safe_point() {
         return;
     }
@@ -110,6 +137,7 @@ async fn delete_old_binlogs(context: &SharedContext) {
     // If GC purges unread records, it records a gap that starts at the lowest checkpoint.
     let lowest_checkpoint = plan.losing_drainers.iter().map(checkpoint).min();
     let (store, target) = (context.store.clone(), plan.target);
+    let (history, has_archive) = (context.history.clone(), context.settings.archive.is_some());
     let delete = move || {
         let records_before = estimated_records(&store);
         let safe_point = match lowest_checkpoint {
@@ -119,6 +147,13 @@ async fn delete_old_binlogs(context: &SharedContext) {
         let deleted = records_before.saturating_sub(estimated_records(&store));
         // Keep the schema versions that the remaining records and the unresolved prewrites need.
         let oldest = store.oldest_unresolved().map_or(CommitTs::MAX, |start_ts| start_ts.ts().into());
+        // The archive gets the whole schema history from the store, also if it is turned on again later.
+        let may_continue = |range: &Range| {
+            has_archive || range.through.ts() > safe_point.ts().minus_millis(ARCHIVE_PAUSE_MILLIS)
+        };
+        let archived =
+            history.archived_range().or_else(|| history.last_archived_range()).filter(may_continue);
+        let oldest = archived.map_or(oldest, |range| range.after.min(oldest));
         let entries = schema::gc_history(&store, schema_safe_point(safe_point.min(oldest)))?;
         Ok::<_, binlog_storage::Error>((safe_point, deleted, entries))
     };

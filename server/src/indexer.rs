@@ -56,7 +56,7 @@ fn build_index(context: &SharedContext, runtime: &Handle, stop: &CancellationTok
         let progress = match &mut indexer {
             _ if has_full_disk(context) => Ok(Progress::UpToDate),
             Some(indexer) => Indexer::advance(indexer, &is_stopped),
-            none => Indexer::new(context.store.clone(), context.index.clone())
+            none => Indexer::new(context.store.clone(), context.history.index().clone())
                 .and_then(|new| none.insert(new).advance(&is_stopped)),
         };
         let pause = match progress {

@@ -7,13 +7,14 @@
 //! ```
 //!
 //! The storage engine is synchronous and has its own threads. This crate adds the network protocols (`grpc`, `http`),
-//! the pump's state and its entry in the registry (`registrar`), and the background tasks (`timestamps`, `gc`,
+//! the pump's state and its entry in the registry (`registrar`), and the background tasks (`timestamps`, `gc`, `archive`,
 //! `schema_follower`, `resolver`). `run` starts and stops all parts; read it for the order of the steps.
 //!
 //! **Invariant:** a write is acknowledged only after the store has synced it.
 //!
 //! **Invariant:** no stream goes beyond the store's watermark. No new binlog can arrive at or below the watermark.
 
+mod archive;
 mod budget;
 mod capture;
 mod cluster_access;

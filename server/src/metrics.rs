@@ -27,6 +27,8 @@ pub(crate) struct Metrics {
     pub(crate) done_gc_ts: IntGauge,
     pub(crate) deleted_records: IntCounter,
     pub(crate) hold_end: IntGauge,
+    pub(crate) archive_lag: IntGauge,
+    pub(crate) archive_errors: IntCounter,
     pub(crate) max_commit_ts: IntGauge,
     pub(crate) storage_size: IntGaugeVec,
     pub(crate) tikv_queries: IntCounter,
@@ -90,6 +92,14 @@ impl Metrics {
                 "binlog_pump_hold_end_timestamp_seconds",
                 "When the hold ends that keeps GC from deleting binlogs, in seconds since 1970. 0: there is none.",
             )?,
+            archive_lag: gauge(
+                "binlog_pump_archive_lag_seconds",
+                "How far the archive is behind the watermark. 0 without an archive.",
+            )?,
+            archive_errors: counter(
+                "binlog_pump_archive_errors_total",
+                "How many uploads to the archive have failed.",
+            )?,
             max_commit_ts: gauge("binlog_pump_storage_max_commit_ts", "max commit ts of storage")?,
             storage_size: IntGaugeVec::new(
                 Opts::new("binlog_pump_storage_storage_size_bytes", "storage size info"),
@@ -125,7 +135,9 @@ impl Metrics {
             )
             .buckets(exponential_buckets(0.001, 2.0, 22)?),
         )?;
-        let all: [Box<dyn Collector>; 16] = [
+        let all: [Box<dyn Collector>; 18] = [
+            Box::new(metrics.archive_lag.clone()),
+            Box::new(metrics.archive_errors.clone()),
             Box::new(metrics.deleted_records.clone()),
             Box::new(chaser_steps),
             Box::new(chaser_time),

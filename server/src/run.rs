@@ -9,7 +9,6 @@ use std::time::Duration;
 use binlog_cluster::{
     Action, EmbeddedCluster, LeaseHolder, NameLease, NodeKind, NodeState, Oracle, PdClient, RunningNode,
 };
-use binlog_index::IndexDirectory;
 use binlog_storage::{Options, Store};
 use binlog_types::{ClockHandle, ClusterId, CommitTs, NodeId, SystemClock, Ts};
 use futures::FutureExt;
@@ -19,6 +18,8 @@ use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+use crate::archive::control::ArchiveControl;
+use crate::archive::uploads;
 use crate::budget::Budget;
 use crate::cluster_access::{ClusterAccess, connect_to_cluster};
 use crate::config::{Config, Settings};
@@ -106,6 +107,10 @@ async fn start_unless_shutdown(config: Config, shutdown: impl Future<Output = ()
         store = open_store_for_source(&data_dir, &settings, options, &cluster_access) => store?,
         () = &mut shutdown => return Err(Error::Interrupted),
     };
+    let (history, first_connection) = tokio::select! {
+        opened = uploads::open(&store, &data_dir, &settings) => opened?,
+        () = &mut shutdown => return Err(Error::Interrupted),
+    };
     let stop = CancellationToken::new();
     let time = time_source(&cluster_access, &store, &node_id, &settings, &clock, stop.clone())?;
     let now = tokio::select! {
@@ -139,7 +144,6 @@ async fn start_unless_shutdown(config: Config, shutdown: impl Future<Output = ()
         RunTime::open(&store, clock.monotonic()).map_err(Error::store("read the store's metadata"))?;
     let budget = Budget::new(REQUEST_BUDGET_BYTES);
     metrics.register_store(store.clone(), budget.clone()).map_err(metrics_error)?;
-    let index = IndexDirectory::of_store(&data_dir.store_path(), store.uuid());
     let context = Arc::new(Context {
         cluster: cluster_access.cluster,
         is_embedded: cluster_access.embedded.is_some(),
@@ -161,7 +165,8 @@ async fn start_unless_shutdown(config: Config, shutdown: impl Future<Output = ()
         stop,
         clock,
         store,
-        index,
+        history,
+        archive: ArchiveControl::default(),
         settings,
     });
     // Listen only now, when the pump can answer. Before that, connections are refused, so TiDB uses another pump instead of waiting.
@@ -180,6 +185,9 @@ async fn start_unless_shutdown(config: Config, shutdown: impl Future<Output = ()
     if let Err(error) = went_online {
         pump.stop().await?;
         return Err(error);
+    }
+    if let Some(connection) = first_connection {
+        pump.tasks.spawn(uploads::run(context.clone(), connection));
     }
     tracing::info!(node_id = %context.node.id(), %addr, cluster = %context.cluster, "pump is online");
     Ok(pump)

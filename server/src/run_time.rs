@@ -95,7 +95,7 @@ pub(crate) async fn record_timestamp(context: &SharedContext, ts: Ts) {
             "time has passed in which this pump did not run, or a clock has jumped; GC does not count that time as age of the binlogs"
         );
         // GC has deleted everything below the safe point, so forget the intervals there.
-        let safe_point = context.store.safe_point();
+        let safe_point = context.history.safe_point();
         run_time.skipped.retain(|skipped| skipped.through > safe_point);
         run_time.encode_skipped()
     };

@@ -1,6 +1,7 @@
 //! Reads ranges of the store from async code.
 
-use binlog_storage::{Error, Scan, Store};
+use binlog_history::Snapshot;
+use binlog_storage::{Error, Scan};
 use binlog_types::{CommitTs, Range};
 use tonic::{Code, Status};
 
@@ -35,6 +36,17 @@ pub(super) enum ReadError {
 }
 
 impl ReadError {
+    /// If GC has overtaken a reader at `position`, but the archive has the records, asks the client to connect again.
+    pub(super) fn unless_archived(self, context: &SharedContext, position: CommitTs) -> Self {
+        match (self, context.history.safe_point()) {
+            (ReadError::Purged(_), safe_point) if position < safe_point => ReadError::Purged(safe_point),
+            (ReadError::Purged(_), _) if context.settings.archive.is_some() => {
+                ReadError::Other(Status::unavailable("the binlogs have moved to the archive; read again"))
+            }
+            (error, _) => error,
+        }
+    }
+
     /// The status for clients of our own service.
     pub(super) fn into_status(self) -> Status {
         match self {
@@ -59,22 +71,33 @@ impl From<Error> for ReadError {
     }
 }
 
+impl From<binlog_history::Error> for ReadError {
+    fn from(error: binlog_history::Error) -> Self {
+        use binlog_history::Error::{Bucket, Damaged, Store};
+        let code = match error {
+            Store(error) => return error.into(),
+            Damaged { .. }
+            | Bucket(binlog_bucket::Error::NotFound { .. } | binlog_bucket::Error::Unreadable { .. }) => {
+                Code::DataLoss
+            }
+            _ => Code::Unavailable,
+        };
+        ReadError::Other(Status::new(code, error.to_string()))
+    }
+}
+
 impl RangeReader {
-    /// Starts to read `range`. The range must end at or below the watermark, because later records may still arrive.
-    pub(super) async fn open(store: &Store, range: Range) -> Result<Self, ReadError> {
-        let store = store.clone();
-        Self::open_with(range.through, move || store.scan(range)).await
+    /// Starts to read the first part of `range`. The range must end at or below the watermark, because later records may still arrive.
+    pub(super) async fn open(snapshot: Snapshot, range: Range) -> Result<Self, ReadError> {
+        let scan = run_blocking(move || snapshot.scan_first_part(range)).await??;
+        Ok(RangeReader::new(scan.through(), scan))
     }
 }
 
 impl<S: Send + 'static> RangeReader<S> {
-    /// Starts to read a range up to `through` with the scan that `open` returns.
-    pub(super) async fn open_with(
-        through: CommitTs,
-        open: impl FnOnce() -> Result<S, Error> + Send + 'static,
-    ) -> Result<Self, ReadError> {
-        let scan = run_blocking(open).await??;
-        Ok(RangeReader { scan: Some(scan), through })
+    /// Reads a range that ends at `through`.
+    pub(super) fn new(through: CommitTs, scan: S) -> Self {
+        RangeReader { scan: Some(scan), through }
     }
 
     /// Runs `work` with the scan, on the blocking pool.

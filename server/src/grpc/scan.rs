@@ -4,9 +4,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_index::{Selection, SelectiveScan};
+use binlog_history::{Error, HistoryScan, Snapshot};
+use binlog_index::Selection;
 use binlog_proto::store as wire;
-use binlog_storage::Error;
 use binlog_types::{CommitTs, Gap, Range};
 use tokio::sync::watch;
 use tonic::Status;
@@ -39,7 +39,7 @@ pub(super) struct ScanStream {
     accepted_gaps: Vec<Range>,
     /// Whether the stream skips the current transaction, because the client does not want its tables.
     skips_transaction: bool,
-    reader: Option<RangeReader<SelectiveScan>>,
+    reader: Option<RangeReader<HistoryScan>>,
     has_ended: bool,
 }
 
@@ -61,8 +61,8 @@ impl ScanStream {
                 return Err(status::not_yet(through, current_watermark));
             }
         }
-        if after < context.store.safe_point() {
-            return Err(status::purged(context.store.safe_point()));
+        if after < context.history.safe_point() {
+            return Err(status::purged(context.history.safe_point()));
         }
         let selection = request.selection.as_ref().map(Selection::from_wire).transpose();
         let selection = selection.map_err(Status::invalid_argument)?;
@@ -100,7 +100,7 @@ impl ScanStream {
             if self.context.stop.is_cancelled() {
                 return Err(status::stopping());
             }
-            if self.reader.is_none() && !self.open_reader().await? {
+            if self.reader.is_none() && !self.open_reader()? {
                 if self.through.is_some_and(|through| self.complete_through >= through) {
                     self.has_ended = true;
                     return Ok(Some(self.response(true)));
@@ -116,33 +116,30 @@ impl ScanStream {
 
     /// Opens a reader. It ends at `through`, at the watermark or at the first gap that the client has not accepted, whichever comes first. False if there
     /// is nothing to read.
-    async fn open_reader(&mut self) -> Result<bool, Status> {
+    fn open_reader(&mut self) -> Result<bool, Status> {
         let watermark = *self.watermark.borrow_and_update();
         let through = self.through.map_or(watermark, |through| through.min(watermark));
         if through <= self.complete_through {
             return Ok(false);
         }
-        let through = match self.first_unaccepted_gap(through) {
+        let snapshot = self.context.history.snapshot();
+        let through = match self.first_unaccepted_gap(&snapshot, through) {
             Some(gap) if gap.range.after <= self.complete_through => return Err(status::gap(&gap)),
             Some(gap) => gap.range.after,
             None => through,
         };
         let range = Range { after: self.complete_through, through };
-        let (store, selection) = (self.context.store.clone(), self.selection.clone());
-        let index = self.context.index.clone();
-        let open = move || SelectiveScan::new(&store, &index, true, selection, range);
-        let reader = RangeReader::open_with(through, open).await;
-        self.reader = Some(reader.map_err(|e| reader::count_error(&self.context, e).into_status())?);
+        self.reader = Some(RangeReader::new(through, snapshot.scan(range, self.selection.clone(), true)));
         Ok(true)
     }
 
     /// Finds the first gap up to `through` that the client has not accepted.
-    fn first_unaccepted_gap(&self, through: CommitTs) -> Option<Gap> {
+    fn first_unaccepted_gap(&self, snapshot: &Snapshot, through: CommitTs) -> Option<Gap> {
         let is_accepted = |gap: &Gap| {
             let count = self.accepted_gaps.partition_point(|known| known.after <= gap.range.after);
             self.accepted_gaps[..count].last().is_some_and(|known| known.through >= gap.range.through)
         };
-        self.context.store.first_gap(Range { after: self.complete_through, through }, is_accepted)
+        snapshot.first_gap(Range { after: self.complete_through, through }, is_accepted)
     }
 
     /// Reads one batch. None if no reader is open.
@@ -151,7 +148,7 @@ impl ScanStream {
         let (through, max_bytes) = (reader.through, self.batch_bytes);
         let (table_filter, store) = (self.table_filter.clone(), self.context.store.clone());
         let mut skips_transaction = self.skips_transaction;
-        let read = move |scan: &mut SelectiveScan| {
+        let read = move |scan: &mut HistoryScan| {
             let mut batch = scan.next_batch(max_bytes)?;
             let mut selected = Vec::with_capacity(batch.fragments.len());
             for fragment in batch.fragments.drain(..) {
@@ -167,6 +164,7 @@ impl ScanStream {
             Ok::<_, Error>((batch, selected, skips_transaction))
         };
         let batch = reader.run(read).await.and_then(|batch| batch.map_err(ReadError::from));
+        let batch = batch.map_err(|error| error.unless_archived(&self.context, self.complete_through));
         let batch = batch.map_err(|e| reader::count_error(&self.context, e).into_status())?;
         let (batch, fragments, skips_transaction) = batch;
         if batch.is_last {

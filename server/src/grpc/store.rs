@@ -64,7 +64,7 @@ impl Service for StoreService {
             protocol: PROTOCOL_VERSION,
             features: FEATURES.map(str::to_owned).to_vec(),
             watermark: store.watermark().raw(),
-            safe_point: store.safe_point().raw(),
+            safe_point: self.context.history.safe_point().raw(),
             state: self.context.node.state().to_string(),
             registration_ts: self.context.registration_ts().raw(),
             captured_after: store.captured_after().map(|after| after.raw()),
@@ -93,7 +93,7 @@ impl Service for StoreService {
     ) -> Result<Response<wire::DuplicatesResponse>, Status> {
         let request = request.into_inner();
         self.check_cluster(request.cluster_id)?;
-        let (index, range) = (self.context.index.clone(), request.range.unwrap_or_default().into());
+        let (index, range) = (self.context.history.index().clone(), request.range.unwrap_or_default().into());
         let ranges = reader::run_blocking(move || possible_duplicates(&index, range))
             .await
             .map_err(|e| e.into_status())?;
@@ -118,18 +118,19 @@ impl Service for StoreService {
         request: Request<wire::StatsRequest>,
     ) -> Result<Response<wire::StatsResponse>, Status> {
         self.check_cluster(request.into_inner().cluster_id)?;
-        let store = self.context.store.clone();
+        let history = self.context.history.clone();
         let response = reader::run_blocking(move || {
+            let (store, snapshot) = (history.store(), history.snapshot());
             let unresolved = store.unresolved(MAX_LISTED_UNRESOLVED);
             let mut pending_start_ts: Vec<u64> = unresolved.iter().map(|p| p.start_ts.raw()).collect();
             pending_start_ts.sort_unstable();
             wire::StatsResponse {
                 watermark: store.watermark().raw(),
-                safe_point: store.safe_point().raw(),
+                safe_point: snapshot.safe_point().raw(),
                 pending: store.unresolved_count() as u64,
                 oldest_pending_ts: pending_start_ts.first().copied().unwrap_or(0),
                 pending_start_ts,
-                gaps: store.gaps().iter().map(wire::GapInfo::from).collect(),
+                gaps: snapshot.gaps().iter().map(wire::GapInfo::from).collect(),
                 schema_version: store.schema_version().0,
                 max_commit_ts: store.max_commit_ts().raw(),
                 poisoned: store.poison_reason().unwrap_or_default(),

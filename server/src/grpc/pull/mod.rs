@@ -99,7 +99,7 @@ impl PullService {
         let offset = request.start_from.as_ref().map_or(0, |pos| pos.offset);
         // Like the Go version, treat a negative offset as 0.
         let after = CommitTs::new(u64::try_from(offset).unwrap_or(0));
-        let safe_point = self.context.store.safe_point();
+        let safe_point = self.context.history.safe_point();
         if after >= safe_point {
             return Ok(after);
         }

@@ -3,8 +3,9 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use binlog_history::Snapshot;
 use binlog_storage::Scan;
-use binlog_types::{CommitTs, GapReason, Range};
+use binlog_types::{CommitTs, Gap, GapReason, Range};
 use bytes::Bytes;
 use tokio::sync::watch;
 use tonic::Status;
@@ -73,7 +74,11 @@ impl PullStream {
             if self.context.stop.is_cancelled() {
                 return Ok(None);
             }
-            match self.read_batch().await {
+            match self
+                .read_batch()
+                .await
+                .map_err(|error| error.unless_archived(&self.context, self.read_through))
+            {
                 Ok(true) => {}
                 Ok(false) => {
                     if !self.wait_for_data().await? {
@@ -100,8 +105,9 @@ impl PullStream {
             if through <= self.read_through {
                 return Ok(false);
             }
-            let range = Range { after: self.read_through, through: self.end_before_gap(through)? };
-            self.reader = Some(RangeReader::open(&self.context.store, range).await?);
+            let snapshot = self.context.history.snapshot();
+            let range = Range { after: self.read_through, through: self.end_before_gap(&snapshot, through)? };
+            self.reader = Some(RangeReader::open(snapshot, range).await?);
         }
         let Some(reader) = &mut self.reader else { return Ok(false) };
         let through = reader.through;
@@ -125,17 +131,18 @@ impl PullStream {
         Ok(true)
     }
 
-    /// Returns `through`, or the start of the first gap of the capture before it. Fails if the stream is at that gap, because
-    /// the protocol cannot tell the drainer about it.
-    fn end_before_gap(&self, through: CommitTs) -> Result<CommitTs, Status> {
+    /// Returns `through`, or the start of the first gap of the capture or the archive before it. Fails if the stream is at that
+    /// gap, because the protocol cannot tell the drainer about it.
+    fn end_before_gap(&self, snapshot: &Snapshot, through: CommitTs) -> Result<CommitTs, Status> {
         let (store, after) = (&self.context.store, self.read_through.max(self.last_sent_ts));
-        if store.captured_after().is_none()
+        if store.captured_after().is_none() && self.context.settings.archive.is_none()
             || self.context.settings.purged_pull == PurgedPull::Clamp
             || through <= after
         {
             return Ok(through);
         }
-        match store.first_gap(Range { after, through }, |gap| gap.reason != GapReason::NotCaptured) {
+        let is_passed = |gap: &Gap| !matches!(gap.reason, GapReason::NotCaptured | GapReason::Other(_));
+        match snapshot.first_gap(Range { after, through }, is_passed) {
             Some(gap) if gap.range.after <= self.read_through => Err(status::gap(&gap)),
             gap => Ok(gap.map_or(through, |gap| gap.range.after)),
         }

@@ -1,0 +1,5 @@
+//! Uploads the binlogs to the archive, behind the watermark.
+
+pub(crate) mod control;
+pub(crate) mod settings;
+pub(crate) mod uploads;
