@@ -15,6 +15,7 @@
 //! - [`Archive`] lists the files of a directory, [`FileName`] parses their names.
 //! - [`Records`] reads the records of a range in order, [`RecordReader`] those of a single file.
 //! - [`Decoder`] converts records to events.
+//! - [`TableDetails`] and [`DdlDetails`] are what our drainer adds to the records.
 //! - [`Statement`] and [`StatementEffect`] infer from a DDL's text what it does.
 //! - [`rename_databases`] changes database names in a DDL.
 
@@ -33,6 +34,7 @@ mod record;
 mod record_file;
 mod records;
 mod rewrite;
+mod schema_details;
 mod statement;
 mod tail;
 mod writer;
@@ -46,5 +48,6 @@ pub use file_name::{FileName, InvalidFileName};
 pub use record::{MAGIC, RawRecord, RecordReader};
 pub use records::{EarlyEnd, Records};
 pub use rewrite::AddedPrimaryKey;
+pub use schema_details::{DdlDetails, TableDetails};
 pub use statement::{Name, Statement, Subject};
 pub use writer::{Writer, WriterOptions};
