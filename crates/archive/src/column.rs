@@ -9,7 +9,7 @@ use jiff::tz::{Offset, TimeZone};
 use crate::json;
 
 /// Builds a column's definition from its entry in a row.
-pub(crate) fn column(offset: usize, name: &str, type_byte: u8, mysql_type: &str) -> Column {
+pub fn column(offset: usize, name: &str, type_byte: u8, mysql_type: &str) -> Column {
     let mut ty = ColumnType { tp: type_byte, flen: -1, decimal: -1, ..ColumnType::default() };
     // Text and binary types share a type number, so only the type name tells them apart.
     let text = ty.is_string() && !mysql_type.ends_with("blob") && !mysql_type.ends_with("binary");
@@ -24,6 +24,11 @@ pub(crate) fn column(offset: usize, name: &str, type_byte: u8, mysql_type: &str)
         hidden: name.starts_with("_V$_"),
         ..Column::default()
     }
+}
+
+/// Converts a value that the Go version writes as text or bytes. A TIMESTAMP is a local time in `zone`.
+pub fn typed_value(column: &Column, bytes: Bytes, zone: &TimeZone) -> Result<Value, String> {
+    ValueFormat::Typed(zone.clone()).bytes(column, bytes)
 }
 
 /// The form in which decoded values are returned.

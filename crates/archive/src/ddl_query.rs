@@ -5,20 +5,40 @@ use binlog_catalog::{Ddl, SchemaChange, TableKind};
 
 /// Returns the text. None: the DDL must not be in the file.
 pub(crate) fn ddl_query(ddl: &Ddl) -> Option<String> {
+    let DdlText { database, query, .. } = ddl_text(ddl)?;
+    Some(match ddl.job_type {
+        job_type::CREATE_SCHEMA => format!("{query};"),
+        _ if database.is_empty() => query,
+        _ => format!("use {}; {query};", quoted(database)),
+    })
+}
+
+/// A DDL as the Go version executes it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DdlText<'a> {
+    /// The default database for the names in `query`.
+    pub database: &'a str,
+    /// The name of the changed table after the DDL. Empty if a database changes.
+    pub table: &'a str,
+    /// The statement.
+    pub query: String,
+}
+
+/// Returns the text. None: the Go version must not execute the DDL.
+pub fn ddl_text(ddl: &Ddl) -> Option<DdlText<'_>> {
     // A DDL that was skipped or filtered has no changes. The real DDL of an early index drop follows later.
     if ddl.changes.is_empty() || ddl.early_index_drop {
         return None;
     }
     let drops_database = ddl.changes.iter().any(|change| matches!(change, SchemaChange::DropDatabase { .. }));
     // TiDB's job has the name in lower case.
-    let mut names = ddl.changes.iter().map(database_name);
-    let database = names.find(|name| name.to_lowercase() == ddl.schema.to_lowercase()).unwrap_or(&ddl.schema);
+    let is_default = |(database, _): &(&str, &str)| database.to_lowercase() == ddl.schema.to_lowercase();
+    let (database, table) = ddl.changes.iter().map(names).find(is_default).unwrap_or((&ddl.schema, ""));
     let query = match ddl.job_type {
-        job_type::CREATE_SCHEMA => return Some(format!("{};", ddl.query)),
         job_type::DROP_SCHEMA if !drops_database => drop_selected_tables(&ddl.changes)?,
         _ => ddl.query.clone(),
     };
-    Some(if database.is_empty() { query } else { format!("use {}; {query};", quoted(database)) })
+    Some(DdlText { database, table, query })
 }
 
 /// Replaces a DROP DATABASE if the filter selects only some of its tables. The others must stay.
@@ -33,11 +53,12 @@ fn drop_selected_tables(changes: &[SchemaChange]) -> Option<String> {
     (!names.is_empty()).then(|| format!("DROP TABLE {}", names.join(", ")))
 }
 
-fn database_name(change: &SchemaChange) -> &str {
+/// The names of the database and of the table.
+fn names(change: &SchemaChange) -> (&str, &str) {
     match change {
         SchemaChange::CreateDatabase(database)
         | SchemaChange::AlterDatabase { after: database, .. }
-        | SchemaChange::DropDatabase { database, .. } => &database.name,
+        | SchemaChange::DropDatabase { database, .. } => (&database.name, ""),
         SchemaChange::CreateTable(table)
         | SchemaChange::DropTable(table)
         | SchemaChange::RecoverTable(table)
@@ -45,7 +66,7 @@ fn database_name(change: &SchemaChange) -> &str {
         | SchemaChange::RenameTable { after: table, .. }
         | SchemaChange::TruncateTable { after: table, .. }
         | SchemaChange::DropPartitions { after: table, .. }
-        | SchemaChange::ExchangePartition { plain: table, .. } => &table.schema,
+        | SchemaChange::ExchangePartition { plain: table, .. } => (&table.schema, &table.table.name),
     }
 }
 

@@ -106,7 +106,7 @@ impl Archive {
 }
 
 /// Lists the binlog files in order, without opening them.
-pub(crate) fn list_files(dir: &Path) -> Result<Vec<FileInfo>, Error> {
+pub fn list_files(dir: &Path) -> Result<Vec<FileInfo>, Error> {
     let io = |path: &Path, source| Error::Io { path: path.to_owned(), source };
     let mut files = Vec::new();
     for entry in fs::read_dir(dir).map_err(|e| io(dir, e))? {

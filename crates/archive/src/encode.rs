@@ -161,7 +161,7 @@ fn put_value(
 }
 
 /// Converts a TIMESTAMP from UTC. Returns it with the zone's offset in seconds. None: it stays as it is.
-fn in_zone(packed: u64, zone: &TimeZone) -> Option<(PackedTime, i32)> {
+pub fn in_zone(packed: u64, zone: &TimeZone) -> Option<(PackedTime, i32)> {
     let utc = PackedTime::unpack(packed).ok()?;
     let seconds = utc.seconds()?;
     let offset = Some(zone.to_offset(Timestamp::from_second(seconds).ok()?).seconds())

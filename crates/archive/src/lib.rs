@@ -17,9 +17,11 @@
 //! - [`Decoder`] converts records to events.
 //! - [`TableDetails`] and [`DdlDetails`] are what our drainer adds to the records.
 //! - [`Statement`] and [`StatementEffect`] infer from a DDL's text what it does.
+//! - [`framing`] and [`conventions`] are the parts that the relay log uses, too.
 //! - [`rename_databases`] changes database names in a DDL.
 
 mod byte_stream;
+mod checked_records;
 mod column;
 mod databases;
 mod ddl_query;
@@ -38,6 +40,22 @@ mod schema_details;
 mod statement;
 mod tail;
 mod writer;
+
+/// Files and records, whatever their payloads.
+pub mod framing {
+    pub use crate::checked_records::{CheckedRecord, CheckedRecords};
+    pub use crate::directory::list_files;
+    pub use crate::record::MAX_PAYLOAD;
+    pub use crate::record_file::RecordFile;
+    pub use crate::writer::{new_path, open_file};
+}
+
+/// How the Go version writes columns, values and DDL, in all its formats.
+pub mod conventions {
+    pub use crate::column::{column, typed_value};
+    pub use crate::ddl_query::{DdlText, ddl_text};
+    pub use crate::encode::in_zone;
+}
 
 pub use databases::rename_databases;
 pub use decode::Decoder;

@@ -11,7 +11,7 @@ pub const MAGIC: u32 = 0x1c1b_0504;
 pub(crate) const HEADER_LEN: usize = 12;
 pub(crate) const CHECKSUM_LEN: usize = 4;
 /// The maximum length of a payload, which is that of a protobuf message.
-pub(crate) const MAX_PAYLOAD: u64 = i32::MAX as u64;
+pub const MAX_PAYLOAD: u64 = i32::MAX as u64;
 /// How many bytes to read at once. The buffer grows in these steps, so a corrupt length cannot cause a large
 /// allocation.
 const READ_BYTES: usize = 1 << 20;

@@ -15,7 +15,8 @@ const BUFFER_BYTES: usize = 1 << 20;
 /// A record begins with its length, which is known only at its end. Until then, the file has the highest possible length
 /// there. So readers take the record for an incomplete one.
 #[derive(Debug)]
-pub(crate) struct RecordFile {
+#[expect(clippy::len_without_is_empty, reason = "the length is a size in bytes")]
+pub struct RecordFile {
     file: File,
     /// The bytes after the first `written` bytes of the file.
     buffer: Vec<u8>,
@@ -36,7 +37,7 @@ impl RecordFile {
     }
 
     /// The total size of the complete records.
-    pub(crate) fn len(&self) -> u64 {
+    pub fn len(&self) -> u64 {
         self.complete
     }
 
@@ -45,7 +46,7 @@ impl RecordFile {
     }
 
     /// Adds bytes to the payload of the unfinished record. Begins a record if there is none.
-    pub(crate) fn add(&mut self, bytes: &[u8]) -> io::Result<()> {
+    pub fn add(&mut self, bytes: &[u8]) -> io::Result<()> {
         if self.end() == self.complete {
             self.buffer.extend(MAGIC.to_le_bytes());
             self.buffer.extend(MAX_PAYLOAD.to_le_bytes());
@@ -58,7 +59,7 @@ impl RecordFile {
     }
 
     /// Completes the unfinished record.
-    pub(crate) fn finish(&mut self) -> io::Result<()> {
+    pub fn finish(&mut self) -> io::Result<()> {
         let length = (self.end() - self.complete - HEADER_LEN as u64).to_le_bytes();
         let length_offset = self.complete + size_of_val(&MAGIC) as u64;
         self.buffer.extend(self.checksum.to_le_bytes());
@@ -74,7 +75,7 @@ impl RecordFile {
     }
 
     /// Makes all complete records durable.
-    pub(crate) fn sync(&mut self) -> io::Result<()> {
+    pub fn sync(&mut self) -> io::Result<()> {
         if self.synced < self.complete {
             self.write_through(self.complete)?;
             self.file.sync_data()?;
@@ -84,7 +85,7 @@ impl RecordFile {
     }
 
     /// Removes the unfinished record, and syncs the others.
-    pub(crate) fn close(mut self) -> io::Result<()> {
+    pub fn close(mut self) -> io::Result<()> {
         self.sync()?;
         if self.written > self.complete { self.file.set_len(self.complete) } else { Ok(()) }
     }

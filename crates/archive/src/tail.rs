@@ -30,7 +30,7 @@ impl LastRecords {
     }
 }
 
-enum Record {
+pub(crate) enum Record {
     Intact {
         commit_ts: CommitTs,
         len: u64,
@@ -88,7 +88,7 @@ fn scan(file: &File, checkpoint: Option<CommitTs>) -> io::Result<(LastRecords, O
 }
 
 /// Reads past the next record. Needs little memory, whatever its size.
-fn check_record(reader: &mut impl Read, available: u64) -> io::Result<Record> {
+pub(crate) fn check_record(reader: &mut impl Read, available: u64) -> io::Result<Record> {
     let overhead = (HEADER_LEN + CHECKSUM_LEN) as u64;
     if available < overhead {
         return Ok(Record::Damaged(None));
@@ -125,7 +125,7 @@ fn read_array<const N: usize>(reader: &mut impl Read) -> io::Result<[u8; N]> {
 }
 
 /// The offset of the first intact record at or after `from`.
-fn next_record(mut file: &File, from: u64) -> io::Result<Option<u64>> {
+pub(crate) fn next_record(mut file: &File, from: u64) -> io::Result<Option<u64>> {
     file.seek(SeekFrom::Start(from))?;
     match RecordReader::new(file).find_next() {
         Ok(found) => Ok(found.map(|offset| from + offset)),

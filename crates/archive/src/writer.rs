@@ -199,13 +199,14 @@ impl Writer {
     }
 }
 
-fn new_path(options: &WriterOptions, index: u64) -> (u64, PathBuf) {
+/// Returns `index`, and the path of a new file with this number.
+pub fn new_path(options: &WriterOptions, index: u64) -> (u64, PathBuf) {
     let now = Timestamp::from_millisecond(options.clock.unix_millis() as i64).unwrap_or_default();
     (index, options.dir.join(FileName::new(index, options.zone.to_datetime(now)).text))
 }
 
 /// Opens or creates a file, and makes its name durable.
-fn open_file(dir: &Path, path: &Path) -> Result<RecordFile, Error> {
+pub fn open_file(dir: &Path, path: &Path) -> Result<RecordFile, Error> {
     let open = || -> io::Result<RecordFile> {
         let file = RecordFile::open(path)?;
         File::open(dir)?.sync_all()?;
