@@ -2,10 +2,26 @@
 
 use std::path::PathBuf;
 
+use binlog_sink::MapperError;
 use binlog_types::CommitTs;
 
 use crate::condition::ConditionError;
 use crate::undo::UndoError;
+
+impl From<MapperError> for Error {
+    fn from(error: MapperError) -> Self {
+        match error {
+            MapperError::Sink { position, source } => Error::Sink { position, source },
+            MapperError::MissingTable { table, commit_ts } => Error::MissingTable { table, commit_ts },
+            MapperError::MissingColumns { table, columns, commit_ts } => {
+                Error::MissingColumns { table, columns, commit_ts }
+            }
+            MapperError::DdlFailed { commit_ts, statement, why } => {
+                Error::DdlFailed { commit_ts, statement, why }
+            }
+        }
+    }
+}
 
 impl Error {
     /// Wraps an error from the live database.

@@ -51,7 +51,6 @@ mod row_text;
 mod settings;
 mod summary;
 mod table_copy;
-mod table_mapper;
 mod text;
 mod undo;
 mod window;

@@ -34,9 +34,9 @@ mod snapshot;
 mod sql;
 mod sqlite;
 mod statement_observer;
+mod table_mapper;
 mod warn_once;
 
-pub use ddl::hidden_key::DROP_HIDDEN_KEY;
 pub use ddl::recycle_bin::RecycleBin;
 pub use ddl::scope::DdlScope;
 pub use error::{Error, ErrorLocation, shorten_sql};
@@ -54,3 +54,5 @@ pub use sql::names::sqlite_table_name;
 pub use sql::pattern::{RowPattern, ValueDigest};
 pub use sql::render::{BEGIN_SQL, SESSION_SQL, SqlDialect, render_ddl_sql, render_dml_sql};
 pub use statement_observer::{NotApplied, StatementKind, StatementObserver};
+pub use table_mapper::TableMapper;
+pub use table_mapper::error::MapperError;

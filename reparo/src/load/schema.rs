@@ -6,14 +6,13 @@ use binlog_archive::rename_databases;
 use binlog_backup::OtherObject;
 use binlog_catalog::Ddl;
 use binlog_catalog::sql::tokens;
-use binlog_sink::Destination;
+use binlog_sink::{Destination, TableMapper};
 use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs};
 
 use super::decision::TableToLoad;
 use super::selection::SelectedBackup;
 use crate::error::Error;
 use crate::restore::settings::RestoreSettings;
-use crate::table_mapper::TableMapper;
 
 /// Creates schema objects in the destination, adapting the statements to that server.
 pub(super) struct SchemaWriter<'a> {
@@ -98,7 +97,7 @@ impl<'a> SchemaWriter<'a> {
             changes: Vec::new(),
             early_index_drop: false,
         };
-        match self.mapper.run_ddl(&ddl, false).await {
+        match self.mapper.run_ddl(&ddl, false).await.map_err(Error::from) {
             Err(Error::DdlFailed { statement, why, .. }) => {
                 Err(Error::NotCreated { object: object.to_owned(), why, statement })
             }

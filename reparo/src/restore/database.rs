@@ -5,7 +5,7 @@ use std::time::Duration;
 use binlog_catalog::Event;
 use binlog_pull::EventBatch;
 use binlog_range::CheckedRange;
-use binlog_sink::Checkpoint;
+use binlog_sink::{Checkpoint, TableMapper};
 use binlog_types::{CommitTs, SchemaVersion, SourceGap, TableId, local_time};
 use tokio::time::Instant;
 
@@ -16,7 +16,6 @@ use super::sink_queue::SinkQueue;
 use super::state::{RestoreState, ResumePoint};
 use super::table::{RestoreRow, RestoreTable, Stage};
 use crate::error::Error;
-use crate::table_mapper::TableMapper;
 
 /// Save the checkpoint this often, and before and after each DDL.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);

@@ -14,7 +14,7 @@ use crate::sql::names::backtick;
 pub(crate) const COLUMN_NAME: &str = "my_row_id";
 
 /// The clauses of an ALTER TABLE that remove the hidden key.
-pub const DROP_HIDDEN_KEY: &str = "DROP PRIMARY KEY, DROP COLUMN `my_row_id`";
+pub(crate) const DROP_HIDDEN_KEY: &str = "DROP PRIMARY KEY, DROP COLUMN `my_row_id`";
 
 /// Whether a column of the destination is the hidden key.
 pub(crate) fn is_hidden_key(name: &str, extra: &str) -> bool {

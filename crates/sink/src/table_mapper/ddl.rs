@@ -3,14 +3,15 @@
 use binlog_archive::{Statement, Subject};
 use binlog_catalog::Ddl;
 use binlog_catalog::sql::{Token, tokens};
-use binlog_sink::{DROP_HIDDEN_KEY, StatementOutcome};
 
 use super::TableMapper;
-use crate::error::Error;
+use super::error::MapperError as Error;
+use crate::StatementOutcome;
+use crate::ddl::hidden_key::DROP_HIDDEN_KEY;
 
 impl TableMapper {
     /// Runs a DDL. `in_doubt`: an earlier run may have run it already.
-    pub(crate) async fn run_ddl(&mut self, ddl: &Ddl, in_doubt: bool) -> Result<(), Error> {
+    pub async fn run_ddl(&mut self, ddl: &Ddl, in_doubt: bool) -> Result<(), Error> {
         self.destination_tables.clear();
         self.mappings.clear();
         let statement = Statement::parse(&ddl.query);

@@ -4,7 +4,8 @@ use std::collections::HashSet;
 
 use binlog_archive::{Statement, Subject};
 use binlog_catalog::sql::tokens;
-use binlog_sink::{Error as SinkError, Session};
+
+use crate::{Error as SinkError, Session};
 
 /// Chooses the collations of databases and tables in the destination.
 ///

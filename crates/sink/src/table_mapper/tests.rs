@@ -1,10 +1,10 @@
 use binlog_catalog::{Chunk, Column, ColumnType, Ddl, RowChange, TableBuilder, Value};
-use binlog_sink::MySqlDestination;
 use binlog_testkit::{Mysql, SqlServer};
 use binlog_types::{JobId, SchemaVersion, TableId};
 
 use super::ddl::touches_no_rows;
 use super::*;
+use crate::MySqlDestination;
 
 async fn mapper(server: &SqlServer) -> TableMapper {
     mapper_of(server, false).await
@@ -148,7 +148,7 @@ async fn columns_that_the_destination_lacks_are_an_error() {
     };
     let mut mapper = mapper(&server).await;
     let refused = mapper.map_transaction(txn.clone()).await.unwrap_err().to_string();
-    assert!(refused.contains("table d.t") && refused.contains("commit_ts 100: b."), "{refused}");
+    assert!(refused.contains("table d.t") && refused.ends_with("commit_ts 100: b"), "{refused}");
     server.sql("ALTER TABLE d.t ADD b INT").unwrap();
     mapper.destination_tables.clear();
     mapper.map_transaction(txn).await.unwrap();

@@ -1,10 +1,11 @@
-//! Maps rows of binlog files to the destination's tables.
+//! Maps rows of the Go version's binlog files and relay log to the destination's tables.
 //!
 //! The files contain column names and types, but no key definitions. The mapper reads each table's keys from the
 //! destination, and caches them until the next DDL.
 
 mod collations;
 mod ddl;
+pub(crate) mod error;
 #[cfg(test)]
 mod tests;
 
@@ -12,11 +13,11 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use binlog_catalog::{ChangeKind, Column, Row, Table, TableRef, Transaction};
-use binlog_sink::{Destination, Session};
 use binlog_types::{CommitTs, StartTs};
 
 use self::collations::Collations;
-use crate::error::Error;
+use self::error::MapperError as Error;
+use crate::{Destination, Session};
 
 /// The capacity of the mapping cache. When the cache is full, it is cleared.
 const MAX_MAPPINGS: usize = 4096;
@@ -33,7 +34,7 @@ struct Mapping {
 
 /// Maps rows and DDL of binlog files to the destination's tables.
 #[derive(Debug)]
-pub(crate) struct TableMapper {
+pub struct TableMapper {
     session: Session,
     collations: Collations,
     destination_tables: HashMap<(String, String), TableRef>,
@@ -47,7 +48,7 @@ pub(crate) struct TableMapper {
 impl TableMapper {
     /// Connects to the destination. `compares_bytes` means that the source ignores collations, and compares strings
     /// byte by byte.
-    pub(crate) async fn open(destination: &Destination, compares_bytes: bool) -> Result<Self, Error> {
+    pub async fn open(destination: &Destination, compares_bytes: bool) -> Result<Self, Error> {
         let sink_error = |source| Error::Sink { position: CommitTs::ZERO, source };
         let mut session = Session::open(destination).await.map_err(sink_error)?;
         let collations = Collations::read(&mut session, compares_bytes).await.map_err(sink_error)?;
@@ -61,7 +62,8 @@ impl TableMapper {
         })
     }
 
-    pub(crate) async fn map_transaction(&mut self, mut txn: Transaction) -> Result<Transaction, Error> {
+    /// Gives the rows the columns and keys that their tables have in the destination now.
+    pub async fn map_transaction(&mut self, mut txn: Transaction) -> Result<Transaction, Error> {
         // The sink identifies a record by commit_ts and start_ts, but the files have no start_ts. So number the records with the same commit_ts.
         self.earlier_records =
             if txn.commit_ts == self.last_commit_ts { self.earlier_records + 1 } else { 0 };
@@ -120,7 +122,7 @@ impl TableMapper {
         let Some(table) = described else {
             return Err(Error::MissingTable { table: format!("{}.{}", name.0, name.1), commit_ts });
         };
-        if binlog_sink::key_columns(&table).is_none() {
+        if crate::key_columns(&table).is_none() {
             tracing::warn!(table = %format!("{}.{}", name.0, name.1), "the table has no key, so its rows are applied one after the other, which is slower");
         }
         let table = TableRef { schema: file_table.schema.clone(), table: Arc::new(table) };
@@ -128,7 +130,8 @@ impl TableMapper {
         Ok(table)
     }
 
-    pub(crate) async fn close(self) {
+    /// Closes the connection.
+    pub async fn close(self) {
         self.session.close().await;
     }
 }

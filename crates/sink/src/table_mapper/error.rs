@@ -1,0 +1,49 @@
+//! Why a [`TableMapper`](crate::TableMapper) cannot continue.
+
+use binlog_types::CommitTs;
+
+/// Why rows cannot be mapped, or a DDL cannot be run. The program adds what its user can do.
+#[derive(Debug, thiserror::Error)]
+pub enum MapperError {
+    /// The destination returned an error.
+    #[error("the destination failed at position {position}: {source}")]
+    Sink {
+        /// Everything at or below it is mapped.
+        position: CommitTs,
+        /// Why.
+        source: crate::Error,
+    },
+    /// Rows change in a table that the destination does not have.
+    #[error("table {table} does not exist in the destination, but its rows change at commit_ts {commit_ts}")]
+    MissingTable {
+        /// As `db.table`.
+        table: String,
+        /// The first transaction with such a row.
+        commit_ts: CommitTs,
+    },
+    /// Rows have columns that the destination's table does not have.
+    #[error(
+        "table {table} in the destination lacks columns that a row has at commit_ts {commit_ts}: {}",
+        columns.join(", ")
+    )]
+    MissingColumns {
+        /// As `db.table`.
+        table: String,
+        /// The names of the missing columns.
+        columns: Vec<String>,
+        /// The first transaction with such a row.
+        commit_ts: CommitTs,
+    },
+    /// The destination cannot execute a DDL.
+    #[error(
+        "cannot execute the DDL at commit_ts {commit_ts} in the destination: {why}; statement: {statement}"
+    )]
+    DdlFailed {
+        /// The commit_ts of the DDL.
+        commit_ts: CommitTs,
+        /// The text of the DDL.
+        statement: String,
+        /// The message of the server.
+        why: String,
+    },
+}
