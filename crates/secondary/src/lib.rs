@@ -1,0 +1,20 @@
+//! Converts between events and *secondary binlogs*: the messages that the original, the Go version, writes to its relay
+//! log and to Kafka. Opens no files.
+//!
+//! A message has the rows of a transaction, with the names, types and keys of their tables, or the text of a DDL. Our
+//! messages also have *details*, in fields that the original ignores. With them, a message gives back the same event.
+//!
+//! - [`message`] defines the messages.
+//! - [`Encoder`] makes a message of an event, [`Decoder`] an event of a message.
+//! - [`read_message`] reads the messages of a large record one by one.
+
+mod decode;
+mod encode;
+pub mod message;
+mod stream;
+mod table;
+mod value;
+
+pub use decode::{Decoded, Decoder};
+pub use encode::Encoder;
+pub use stream::read_message;
