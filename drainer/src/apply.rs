@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use binlog_catalog::Event;
 use binlog_pull::EventBatch;
+use binlog_secondary::Decoded;
 use binlog_sink::{Checkpoint, Sink, Ticket};
 use binlog_types::{CommitTs, SchemaVersion};
 use prometheus::HistogramTimer;
@@ -14,6 +15,7 @@ use tokio::time::Instant;
 
 use crate::Error;
 use crate::context::Context;
+use crate::relay::{self, Blocking, Ready};
 
 /// The shortest time between two checkpoints, except after a DDL.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
@@ -24,6 +26,8 @@ const MAX_SUBMITTED_BATCHES: usize = 16;
 const MAX_SUBMITTED_ROWS: usize = 20_000;
 /// No more batches are added once a submission uses `memory_budget / BUDGET_DIVISOR` bytes.
 const BUDGET_DIVISOR: usize = 8;
+/// The most unfinished submissions while events come from the relay log. The memory budget does not count these.
+const MAX_SUBMISSIONS_FROM_LOG: usize = 3;
 
 /// Events that the sink has received and not applied yet.
 struct SubmittedEvents {
@@ -40,6 +44,7 @@ struct SubmittedEvents {
 pub(crate) struct Applier {
     context: Arc<Context>,
     sink: Sink,
+    relay: Option<Blocking<relay::Writer>>,
     submitted: VecDeque<SubmittedEvents>,
     applied_position: Checkpoint,
     saved_position: Checkpoint,
@@ -55,6 +60,7 @@ impl Applier {
     pub(crate) fn new(
         context: Arc<Context>,
         sink: Sink,
+        relay: Option<Blocking<relay::Writer>>,
         checkpoint: Option<Checkpoint>,
         start_position: mpsc::Receiver<CommitTs>,
     ) -> Self {
@@ -64,6 +70,7 @@ impl Applier {
         Applier {
             context,
             sink,
+            relay,
             submitted: VecDeque::new(),
             applied_position: position,
             saved_position: position,
@@ -80,6 +87,11 @@ impl Applier {
         mut batches: mpsc::Receiver<EventBatch>,
         rest_timeout: Duration,
     ) -> Result<(), Error> {
+        // The destination is about to change. After a crash, the checkpoint must not say that it is consistent.
+        let saved = self.sink.checkpoint().await.map_err(Error::DestinationUnavailable)?;
+        if saved.is_some_and(|checkpoint| checkpoint.consistent) {
+            self.save_checkpoint(false).await?;
+        }
         let mut stop_deadline: Option<Instant> = None;
         loop {
             let is_unsaved = self.applied_position != self.saved_position;
@@ -116,12 +128,10 @@ impl Applier {
             }
         }
         drop(batches);
-        while !self.submitted.is_empty() {
-            let after = self.applied_position.commit_ts;
-            let ticket =
-                self.sink.wait_for_progress().await.map_err(|source| Error::ApplyFailed { after, source })?;
-            self.finish_events(ticket).await?;
+        if let Some(relay) = &mut self.relay {
+            relay.run(relay::Writer::remove_held_events).await?;
         }
+        self.wait_for_sink(0).await?;
         if self.applied_position.commit_ts > CommitTs::ZERO {
             self.save_checkpoint(!self.is_mid_transaction).await?;
         }
@@ -139,6 +149,39 @@ impl Applier {
         let Some(last_batch) = batches.last() else { return Ok(()) };
         let (complete_through, schema_version) = (last_batch.complete_through, last_batch.schema_version);
         self.is_mid_transaction = last_batch.has_events_above;
+        if let Some(relay) = &mut self.relay {
+            events = match relay.run(move |log| log.write(events, complete_through)).await? {
+                Ready::Events(events) => events,
+                Ready::InLog(reader) => {
+                    self.submit_from_log(Blocking::from(*reader)).await?;
+                    Vec::new()
+                }
+            };
+        }
+        self.submit_events(events, complete_through, schema_version, batches).await
+    }
+
+    /// Submits the events that the relay log has held back, such as those of a large transaction. Does not move the
+    /// position.
+    async fn submit_from_log(&mut self, mut reader: Blocking<relay::Reader>) -> Result<(), Error> {
+        loop {
+            let events = reader.run(relay::Reader::next_events).await?;
+            if events.is_empty() {
+                return Ok(());
+            }
+            self.wait_for_sink(MAX_SUBMISSIONS_FROM_LOG - 1).await?;
+            let events = events.into_iter().map(Decoded::into_event).collect();
+            self.submit_events(events, CommitTs::ZERO, SchemaVersion(0), Vec::new()).await?;
+        }
+    }
+
+    async fn submit_events(
+        &mut self,
+        events: Vec<Event>,
+        complete_through: CommitTs,
+        schema_version: SchemaVersion,
+        batches: Vec<EventBatch>,
+    ) -> Result<(), Error> {
         if events.is_empty() && self.submitted.is_empty() {
             self.advance(complete_through, schema_version);
             return Ok(());
@@ -156,6 +199,17 @@ impl Applier {
             _batches: batches,
             timer,
         });
+        Ok(())
+    }
+
+    /// Waits until at most `max_unfinished` submissions are not durable.
+    async fn wait_for_sink(&mut self, max_unfinished: usize) -> Result<(), Error> {
+        while self.submitted.len() > max_unfinished {
+            let after = self.applied_position.commit_ts;
+            let ticket =
+                self.sink.wait_for_progress().await.map_err(|source| Error::ApplyFailed { after, source })?;
+            self.finish_events(ticket).await?;
+        }
         Ok(())
     }
 
@@ -187,8 +241,11 @@ impl Applier {
     }
 
     async fn save_checkpoint(&mut self, consistent: bool) -> Result<(), Error> {
-        let checkpoint = Checkpoint { consistent, ..self.applied_position };
+        let mut checkpoint = Checkpoint { consistent, ..self.applied_position };
         let after = self.saved_position.commit_ts;
+        if let Some(relay) = &mut self.relay {
+            checkpoint = relay.run(move |log| log.prepare_checkpoint(after, checkpoint)).await?;
+        }
         self.sink.save_checkpoint(checkpoint).await.map_err(|source| Error::ApplyFailed { after, source })?;
         self.saved_position = self.applied_position;
         self.saved_at = Instant::now();

@@ -1,13 +1,18 @@
 //! Connects to the configured cluster: through PD, or through the local directory of an embedded cluster.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use binlog_cluster::{EmbeddedCluster, Oracle, PdClient, Registry};
 use binlog_pull::{SchemaSource, TikvSchema};
 use binlog_types::{ClusterId, SystemClock};
+use tokio::time::timeout;
 
 use crate::Error;
 use crate::settings::Settings;
+
+/// With a relay log, the source counts as gone if PD names no leader for this long.
+pub(crate) const SOURCE_TIMEOUT: Duration = Duration::from_secs(7);
 
 #[derive(Debug)]
 pub(crate) struct Cluster {
@@ -21,29 +26,32 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    pub(crate) async fn connect(settings: &Settings) -> Result<Self, Error> {
+    /// `None`: there is a relay log, and the source is gone.
+    pub(crate) async fn connect(settings: &Settings) -> Result<Option<Self>, Error> {
         if let Some(dir) = &settings.cluster_dir {
             let cluster =
                 EmbeddedCluster::open_or_create(dir).map_err(Error::cluster("open the cluster directory"))?;
-            return Ok(Cluster {
+            return Ok(Some(Cluster {
                 id: cluster.cluster_id(),
                 registry: cluster.registry(),
                 oracle: Oracle::embedded(&cluster),
                 schema_source: None,
                 compares_bytes: false,
-            });
+            }));
         }
         let (urls, tls) = (&settings.pd_urls, &settings.security);
-        let pd = PdClient::connect(urls, tls).await.map_err(Error::cluster("connect to PD"))?;
+        let limit = if settings.relay.is_some() { SOURCE_TIMEOUT } else { Duration::MAX };
+        let Ok(pd) = timeout(limit, PdClient::connect(urls, tls)).await else { return Ok(None) };
+        let pd = pd.map_err(Error::cluster("connect to PD"))?;
         let registry = Registry::etcd(urls, tls).await.map_err(Error::cluster("connect to PD's etcd"))?;
         let schema: Arc<dyn SchemaSource> = Arc::new(TikvSchema::new(pd.clone(), SystemClock::handle()));
         let (id, oracle) = (pd.cluster_id(), Oracle::pd(pd.clone()));
-        Ok(Cluster {
+        Ok(Some(Cluster {
             id,
             registry,
             compares_bytes: binlog_cluster::compares_bytes(pd).await,
             oracle,
             schema_source: Some(schema),
-        })
+        }))
     }
 }

@@ -215,13 +215,13 @@ pub struct FilterRule {
     pub ignore_sql: Vec<String>,
 }
 
-/// The `[syncer.relay]` section. Not supported yet.
+/// The `[syncer.relay]` section.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case", default, deny_unknown_fields)]
 pub struct Relay {
     /// Empty: there is no relay log.
     pub log_dir: String,
-    /// In bytes.
+    /// In bytes. 0 or less: 10 MiB.
     pub max_file_size: i64,
 }
 

@@ -2,7 +2,9 @@
 
 use std::path::PathBuf;
 
-use binlog_types::CommitTs;
+use binlog_types::{CommitTs, utc};
+
+use crate::RelayError;
 
 /// An error that stops the drainer, or keeps it from starting.
 #[derive(Debug, thiserror::Error)]
@@ -65,6 +67,21 @@ pub enum Error {
     /// The stream of events from the pumps ended with an error.
     #[error(transparent)]
     StreamFailed(#[from] binlog_pull::Error),
+    /// The relay log cannot be used.
+    #[error(transparent)]
+    Relay(#[from] RelayError),
+    /// PD did not answer at the start, and the relay log has repaired the destination.
+    #[error(
+        "the source cluster is gone. The destination is consistent: it equals the source at commit_ts {commit_ts} ({})",
+        utc(commit_ts.ts())
+    )]
+    Recovered {
+        /// The destination has exactly the events up to here.
+        commit_ts: CommitTs,
+    },
+    /// PD did not answer at the start, and the relay log could not repair the destination.
+    #[error("the source cluster is gone, and the destination may be inconsistent: {0}")]
+    NotRecovered(Box<Error>),
     /// A defect: the metrics could not be created.
     #[error("cannot create the metrics: {0}")]
     Metrics(#[from] prometheus::Error),
@@ -80,7 +97,8 @@ pub enum Error {
 }
 
 impl Error {
-    /// The exit code of the process: 1 for an invalid configuration or a failed start, 2 for a later failure.
+    /// The exit code of the process: 1 for an invalid configuration or a failed start, 2 for a later failure, 3
+    /// for [`Error::Recovered`].
     pub fn exit_code(&self) -> u8 {
         match self {
             Error::Config(_)
@@ -89,14 +107,17 @@ impl Error {
             | Error::Tls(_)
             | Error::ClusterUnavailable { .. }
             | Error::DestinationUnavailable(_)
+            | Error::NotRecovered(_)
             | Error::Metrics(_) => 1,
             Error::Listen { .. }
             | Error::RegistryUnavailable { .. }
             | Error::NameTaken(_)
             | Error::ApplyFailed { .. }
             | Error::StreamFailed(_)
+            | Error::Relay(_)
             | Error::Serve(_)
             | Error::TaskPanicked(_) => 2,
+            Error::Recovered { .. } => 3,
         }
     }
 

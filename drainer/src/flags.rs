@@ -24,6 +24,7 @@ pub const PROGRAM: Program = Program {
         SOURCE,
         DESTINATION,
         CHECKPOINT,
+        RELAY,
         FILTER,
         LOOPBACK,
         NODE,
@@ -181,6 +182,21 @@ const CHECKPOINT: Group = Group::new(
     ],
 );
 
+const RELAY: Group = Group::new(
+    "Relay log",
+    &[
+        Flag::text(
+            "relay-log-dir",
+            "DIR",
+            "Write all changes to this directory first. If PD is gone at a start, the drainer applies them, so that the destination is consistent, and exits with code 3.",
+        )
+        .key("syncer.relay.log-dir"),
+        Flag::integer("relay-max-file-size", "BYTES", "A new file of the relay log begins after this size.")
+            .key("syncer.relay.max-file-size")
+            .default("10485760"),
+    ],
+);
+
 const FILTER: Group = Group::new(
     "Filter",
     &[
@@ -283,13 +299,9 @@ const HTTP: Group = Group::new(
 
 const NOT_SUPPORTED: Group = Group {
     title: "Not supported yet",
-    note: "Relay logs, Kafka and Oracle. The drainer refuses settings that ask for them:",
+    note: "Kafka and Oracle. The drainer refuses settings that ask for them:",
     names_only: true,
     flags: &[
-        Flag::text("relay-log-dir", "DIR", "Refused.").key("syncer.relay.log-dir"),
-        Flag::integer("relay-max-file-size", "BYTES", "For -relay-log-dir.")
-            .key("syncer.relay.max-file-size")
-            .default("10485760"),
         Flag::in_file("syncer.to.zookeeper-addrs", "HOST:PORT,…", "For Kafka."),
         Flag::in_file("syncer.to.kafka-addrs", "HOST:PORT,…", "For Kafka."),
         Flag::in_file("syncer.to.kafka-version", "VERSION", "For Kafka."),

@@ -8,7 +8,8 @@
 //!
 //! `fetch` reads, merges and decodes the next batches while `apply` hands the previous ones to the sink. The checkpoint
 //! covers only events that are durable in the destination. It advances even if nothing is committed. [`Drainer::start`]
-//! and [`Drainer::run_until`] show the order of starting and stopping.
+//! and [`Drainer::run_until`] show the order of starting and stopping. With a relay log, `apply` writes the events to
+//! it first.
 //!
 //! **Invariant:** everything at or below a saved checkpoint was applied, or skipped because a setting or an
 //! operator says so.
@@ -30,6 +31,7 @@ mod process;
 mod pump_discovery;
 mod reader_state;
 mod registrar;
+mod relay;
 mod run;
 mod serve;
 mod settings;
@@ -40,4 +42,5 @@ pub use config::{
 pub use error::Error;
 pub use flags::PROGRAM;
 pub use process::main;
+pub use relay::RelayError;
 pub use run::{Drainer, run};

@@ -33,7 +33,7 @@ pub(crate) struct Metrics {
     checkpoint_delay: Histogram,
     pub(crate) apply_duration: Histogram,
     queue_sizes: GaugeVec,
-    /// Always 0. The original counts damaged relay logs here, and its dashboards expect the metric.
+    /// Always 0. The original counts skipped records of its relay log here, and its dashboards expect the metric.
     corrupt_files: IntCounter,
     pumps: Arc<PumpMetrics>,
     queries: Arc<QueryMetrics>,

@@ -15,11 +15,12 @@ use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::apply::Applier;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, SOURCE_TIMEOUT};
 use crate::context::Context;
 use crate::destination::Output;
 use crate::metrics::Metrics;
 use crate::reader_state::ReaderStateFile;
+use crate::relay::{self, Blocking, run_blocking};
 use crate::settings::Settings;
 use crate::{Config, Error, action_log, fetch, pump_discovery, registrar, serve};
 
@@ -95,6 +96,13 @@ struct Claims {
     _directories: Vec<DirLock>,
 }
 
+/// What [`open_sink`] returns.
+struct OpenSink {
+    sink: Sink,
+    checkpoint: Option<Checkpoint>,
+    relay: Option<Blocking<relay::Writer>>,
+}
+
 type TaskHandle = JoinHandle<Result<(), Error>>;
 
 impl Drainer {
@@ -122,7 +130,9 @@ impl Drainer {
             }
         };
         let handshake = Handshake::new(&settings.security)?;
-        let cluster = Cluster::connect(&settings).await?;
+        let Some(cluster) = Cluster::connect(&settings).await? else {
+            return Err(Box::pin(recover(&settings)).await);
+        };
         let reader_state = ReaderStateFile::open(&settings.data_dir, cluster.id, settings.accepted.clone())?;
         let clock = SystemClock::handle();
         let metrics = Metrics::new(clock.clone())?;
@@ -138,7 +148,7 @@ impl Drainer {
         let claims = Claims { name_renewal, release_name, _directories: directories };
         // Read the checkpoint only after taking the name. Until then, another drainer with this name may
         // change it.
-        let (sink, checkpoint) = match open_sink(&context).await {
+        let opened = match open_sink(&context).await {
             Ok(opened) => opened,
             Err(error) => {
                 claims.release_name.cancel();
@@ -146,9 +156,9 @@ impl Drainer {
                 return Err(error);
             }
         };
-        tracing::info!(node_id = %context.node.id(), %addr, cluster = %context.cluster.id, downstream = ?context.settings.destination, ?checkpoint, "drainer starts");
+        tracing::info!(node_id = %context.node.id(), %addr, cluster = %context.cluster.id, downstream = ?context.settings.destination, checkpoint = ?opened.checkpoint, "drainer starts");
         let listener = serve::Listener { listener, handshake };
-        Ok(Self::spawn(context, addr, listener, discovery_requests, sink, checkpoint, claims))
+        Ok(Self::spawn(context, addr, listener, discovery_requests, opened, claims))
     }
 
     fn spawn(
@@ -156,8 +166,7 @@ impl Drainer {
         addr: SocketAddr,
         listener: serve::Listener,
         discovery_requests: mpsc::Receiver<crate::context::ReplySender>,
-        sink: Sink,
-        checkpoint: Option<Checkpoint>,
+        OpenSink { sink, checkpoint, relay }: OpenSink,
         claims: Claims,
     ) -> Self {
         let (members, new_members) = mpsc::channel(1);
@@ -173,7 +182,7 @@ impl Drainer {
                 stop.run_until_cancelled(push).await;
             });
         }
-        let applier = Applier::new(Arc::clone(&context), sink, checkpoint, start_receiver);
+        let applier = Applier::new(Arc::clone(&context), sink, relay, checkpoint, start_receiver);
         Drainer {
             addr,
             serving: tokio::spawn(serve::run(Arc::clone(&context), listener, stop_serving.clone())),
@@ -328,13 +337,18 @@ fn task_error(name: &'static str, result: Result<Result<(), Error>, JoinError>) 
     }
 }
 
-/// Locks the data directory, and the directory of binlog files if that is another one.
+/// Locks the data directory, and the directory of binlog files or of the relay log if that is another one.
 fn lock_directories(settings: &Settings) -> Result<Vec<DirLock>, Error> {
     let mut locks = vec![DirLock::take(&settings.data_dir)?];
     if let Output::Files(files) = &settings.destination
         && files.dir.canonicalize().ok() != settings.data_dir.canonicalize().ok()
     {
         locks.push(DirLock::take(&files.dir)?);
+    }
+    if let Some(relay) = &settings.relay
+        && relay.dir.canonicalize().ok() != settings.data_dir.canonicalize().ok()
+    {
+        locks.push(DirLock::take(&relay.dir)?);
     }
     Ok(locks)
 }
@@ -350,25 +364,10 @@ async fn listen(addr: &HostPort) -> Result<(TcpListener, SocketAddr), Error> {
 
 /// Opens the destination, reads the checkpoint, and writes the drainer's entry with this position to the
 /// registry.
-async fn open_sink(context: &Context) -> Result<(Sink, Option<Checkpoint>), Error> {
+async fn open_sink(context: &Context) -> Result<OpenSink, Error> {
     let Context { settings, cluster, metrics, .. } = context;
-    let options = SinkOptions {
-        cluster_id: cluster.id,
-        workers: settings.workers,
-        batch_rows: settings.batch_rows,
-        keep_transactions_whole: settings.workers == 1,
-        checkpoint_schema: settings.checkpoint_schema.clone(),
-        checkpoint_table: settings.checkpoint_table.clone(),
-        checkpoint_destination: settings.checkpoint_destination.clone(),
-        loopback_marks: settings.loopback_marks,
-        skip_missing_columns: settings.skip_missing_columns,
-        skip_ddl_of_missing_objects: true,
-        observer: Some(metrics.statement_observer()),
-        keep_checkpoint: true,
-        late_rows: false,
-        recycle_bin: settings.recycle_bin.clone(),
-        source_compares_bytes: cluster.compares_bytes,
-    };
+    let observer = Some(metrics.statement_observer());
+    let options = SinkOptions { observer, ..settings.sink_options(cluster.id, cluster.compares_bytes) };
     let sink = match &settings.destination {
         Output::Database(database) => Sink::open(database, options).await,
         Output::Files(files) => Sink::open_files(files.clone()).await,
@@ -378,9 +377,37 @@ async fn open_sink(context: &Context) -> Result<(Sink, Option<Checkpoint>), Erro
     if let Some(checkpoint) = &checkpoint {
         context.set_checkpoint(checkpoint.commit_ts);
     }
+    let relay = open_relay(context, checkpoint).await?;
     // Register before looking for pumps. Then a pump that starts in between finds this drainer and notifies
     // it.
     let registered = registrar::publish(context).await;
     registered.map_err(|source| Error::RegistryUnavailable { failures: 1, source })?;
-    Ok((sink, checkpoint))
+    Ok(OpenSink { sink, checkpoint, relay })
+}
+
+async fn open_relay(
+    context: &Context,
+    checkpoint: Option<Checkpoint>,
+) -> Result<Option<Blocking<relay::Writer>>, Error> {
+    let Some(options) = context.settings.relay.clone() else { return Ok(None) };
+    let start = relay::Start {
+        cluster: context.cluster.id,
+        compares_bytes: context.cluster.compares_bytes,
+        checkpoint,
+        initial_commit_ts: context.settings.initial_commit_ts,
+        now: context.approximate_now().into(),
+    };
+    Ok(Some(run_blocking(move || relay::Writer::open(options, start)).await?.into()))
+}
+
+/// Repairs the destination from the relay log. Returns the reason why the drainer ends.
+async fn recover(settings: &Settings) -> Error {
+    tracing::warn!(pd_urls = ?settings.pd_urls, waited = ?SOURCE_TIMEOUT, "the source cluster is gone: PD does not answer. Bringing the destination to a consistent point from the relay log");
+    let (Output::Database(destination), Some(relay)) = (&settings.destination, &settings.relay) else {
+        return Error::Config("only a database can have a relay log".to_owned());
+    };
+    match relay::recover(settings, destination, &relay.dir).await {
+        Ok(commit_ts) => Error::Recovered { commit_ts },
+        Err(error) => Error::NotRecovered(Box::new(error)),
+    }
 }

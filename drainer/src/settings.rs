@@ -3,19 +3,22 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use binlog_archive::WriterOptions;
 use binlog_catalog::{TableFilter, UnknownDdlPolicy};
 use binlog_cli::{HostPort, HttpGuard, default_ip_address, normalize_pd_urls};
-use binlog_sink::{LoopbackMarks, MySqlDestination, RecycleBin};
-use binlog_types::{CommitTs, NodeId, TlsConfig, capped_seconds, parse_retention};
+use binlog_sink::{LoopbackMarks, MySqlDestination, RecycleBin, SinkOptions};
+use binlog_types::{ClusterId, CommitTs, NodeId, SystemClock, TlsConfig, capped_seconds, parse_retention};
+use jiff::tz::TimeZone;
 
 use crate::destination::{self, Output};
 use crate::event_filter::EventFilterSettings;
 use crate::event_rules::EventRules;
 use crate::reader_state::AcceptSettings;
-use crate::{Config, Error, Syncer, TableName};
+use crate::{Config, Error, Relay, Syncer, TableName};
 
 const DEFAULT_PORT: u16 = 8249;
 const DEFAULT_CHECKPOINT_SCHEMA: &str = "tidb_binlog";
+const DEFAULT_RELAY_FILE_BYTES: u64 = 10 << 20;
 
 /// The settings after [`Config::check`], with units and defaults. See the fields of [`Config`].
 #[derive(Clone, Debug)]
@@ -38,6 +41,8 @@ pub(crate) struct Settings {
     pub(crate) checkpoint_table: String,
     /// Where to save the checkpoint. None: in the destination.
     pub(crate) checkpoint_destination: Option<MySqlDestination>,
+    /// The files of the relay log. None: there is none.
+    pub(crate) relay: Option<WriterOptions>,
     pub(crate) loopback_marks: Option<LoopbackMarks>,
     pub(crate) skip_missing_columns: bool,
     pub(crate) event_filter: EventFilterSettings,
@@ -49,6 +54,28 @@ pub(crate) struct Settings {
     pub(crate) gzip: bool,
     /// A pushgateway, and the interval between pushes.
     pub(crate) metrics_push: Option<(String, Duration)>,
+}
+
+impl Settings {
+    pub(crate) fn sink_options(&self, cluster_id: ClusterId, source_compares_bytes: bool) -> SinkOptions {
+        SinkOptions {
+            cluster_id,
+            workers: self.workers,
+            batch_rows: self.batch_rows,
+            keep_transactions_whole: self.workers == 1,
+            checkpoint_schema: self.checkpoint_schema.clone(),
+            checkpoint_table: self.checkpoint_table.clone(),
+            checkpoint_destination: self.checkpoint_destination.clone(),
+            loopback_marks: self.loopback_marks,
+            skip_missing_columns: self.skip_missing_columns,
+            skip_ddl_of_missing_objects: true,
+            observer: None,
+            keep_checkpoint: true,
+            late_rows: false,
+            recycle_bin: self.recycle_bin.clone(),
+            source_compares_bytes,
+        }
+    }
 }
 
 pub(crate) fn refuse<T>(text: impl Into<String>) -> Result<T, Error> {
@@ -134,6 +161,7 @@ impl Config {
                 _ => "checkpoint".to_owned(),
             },
             checkpoint_destination: destination::parse_checkpoint(syncer, &env)?,
+            relay: parse_relay(&syncer.relay)?,
             loopback_marks: syncer.loopback_control.then_some(LoopbackMarks { channel: syncer.channel_id }),
             // If DDLs are skipped, the destination's columns may differ from the source's.
             skip_missing_columns: syncer.to.sync_mode == 2 || !syncer.sync_ddl || !event_rules.is_empty(),
@@ -174,7 +202,7 @@ impl Config {
         destination::check_type(&syncer.db_type)?;
         let is_mysql = matches!(syncer.db_type.as_str(), "mysql" | "tidb");
         let unsupported = [
-            ("syncer.relay.log-dir", !syncer.relay.log_dir.is_empty()),
+            ("syncer.relay.log-dir with this db-type", !syncer.relay.log_dir.is_empty() && !is_mysql),
             ("syncer.loopback-control with this db-type", syncer.loopback_control && !is_mysql),
             ("syncer.to.sync-mode = 2 with this db-type", to.sync_mode == 2 && !is_mysql),
             ("syncer.to.checkpoint.type with this db-type", !to.checkpoint.kind.is_empty() && !is_mysql),
@@ -222,6 +250,19 @@ fn positive(name: &str, value: i64) -> Result<usize, Error> {
         .ok()
         .filter(|n| *n > 0)
         .ok_or_else(|| Error::Config(format!("{name} is {value}; it must be above 0")))
+}
+
+fn parse_relay(relay: &Relay) -> Result<Option<WriterOptions>, Error> {
+    if relay.log_dir.contains("://") {
+        return refuse("log-dir in [syncer.relay] must be a local directory");
+    }
+    let max_file_bytes = u64::try_from(relay.max_file_size).ok().filter(|bytes| *bytes > 0);
+    Ok((!relay.log_dir.is_empty()).then(|| WriterOptions {
+        dir: PathBuf::from(&relay.log_dir),
+        max_file_bytes: max_file_bytes.unwrap_or(DEFAULT_RELAY_FILE_BYTES),
+        zone: TimeZone::system(),
+        clock: SystemClock::handle(),
+    }))
 }
 
 fn parse_recycle_bin(text: &str) -> Result<RecycleBin, Error> {
@@ -280,7 +321,9 @@ mod tests {
         });
         assert!(text(kafka).contains("kafka is not supported yet"));
         assert!(text(config(|c| c.syncer.db_type = "sqlite".to_owned())).contains("-dest-path"));
-        assert!(text(config(|c| c.syncer.relay.log_dir = "r".to_owned())).contains("relay.log-dir"));
+        let relay =
+            config(|c| (c.syncer.db_type, c.syncer.relay.log_dir) = ("file".to_owned(), "r".to_owned()));
+        assert!(text(relay).contains("relay.log-dir"));
         assert!(text(config(|c| c.syncer.to.sync_mode = 3)).contains("sync-mode"));
         assert!(text(config(|c| c.syncer.sql_mode = Some("NONSENSE".to_owned()))).contains("NONSENSE"));
         assert!(text(config(|c| c.syncer.worker_count = 0)).contains("worker-count"));

@@ -23,6 +23,7 @@ mod output_formats;
 mod prove;
 mod random_restores;
 mod recovery;
+mod relay_log;
 mod resume;
 mod resume_sqlite;
 mod resume_steps;

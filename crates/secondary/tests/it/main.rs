@@ -96,8 +96,12 @@ fn transactions_of_the_original_are_written_back_with_the_same_bytes() {
 /// The captures and the original's messages come from different clusters with the same workloads.
 #[test]
 fn the_same_workload_gives_the_same_messages() {
-    // The original writes no values of stored generated columns in updates. The other tables have random values.
-    let is_compared = |table: &Table| !["gens", "jgen"].contains(&table.table_name());
+    // The original writes other values of generated columns, for example NULL in each update.
+    let with_generated_columns = ["gens", "jgen"];
+    // Random ids, the current time, and the order in which TiDB visits partitions.
+    let differ_in_each_run = ["pk_rand", "attrs", "defaults", "parts_h", "parts_l"];
+    let left_out = [&with_generated_columns[..], &differ_in_each_run].concat();
+    let is_compared = |table: &Table| !left_out.contains(&table.table_name());
     for (name, payloads, zone) in
         [("seed", relay_log("relay/seed"), TimeZone::UTC), ("types", types_messages(), shanghai())]
     {
@@ -111,32 +115,7 @@ fn the_same_workload_gives_the_same_messages() {
             events.iter().filter_map(|event| encoder.message(event)).filter_map(comparable).collect();
         let theirs = payloads.into_iter().map(|payload| Binlog::decode(payload).unwrap());
         for message in theirs.filter_map(comparable) {
-            if !ours.contains(&message) {
-                let t = format!("{message:?}");
-                println!("MISSING {name} {}", &t[..t.len().min(260)]);
-                if let Some(tb) = message.dml_data.as_ref().and_then(|d| d.tables.first()) {
-                    for o in ours
-                        .iter()
-                        .filter_map(|o| o.dml_data.as_ref()?.tables.first())
-                        .filter(|o| {
-                            o.table_name == tb.table_name
-                                && o.schema_name == tb.schema_name
-                                && o.mutations.len() == tb.mutations.len()
-                                && o.mutations[0].tp == tb.mutations[0].tp
-                        })
-                        .take(1)
-                    {
-                        let (a, b) = (format!("{o:?}"), format!("{tb:?}"));
-                        let at =
-                            a.bytes().zip(b.bytes()).take_while(|(x, y)| x == y).count().saturating_sub(60);
-                        println!(
-                            "   ours   {}\n   theirs {}",
-                            a.chars().skip(at).take(160).collect::<String>(),
-                            b.chars().skip(at).take(160).collect::<String>()
-                        );
-                    }
-                }
-            }
+            assert!(ours.contains(&message), "{name}: {message:?}");
         }
     }
 }

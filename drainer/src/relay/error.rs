@@ -1,0 +1,120 @@
+//! Why the relay log cannot be written, or cannot repair the destination.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use binlog_types::{ClusterId, CommitTs, Range};
+
+/// An error of the relay log.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum RelayError {
+    /// A file cannot be used.
+    #[error("cannot {action} {} of the relay log: {source}", path.display())]
+    File {
+        /// What the drainer tried to do.
+        action: &'static str,
+        /// The file.
+        path: PathBuf,
+        /// Why it failed.
+        source: io::Error,
+    },
+    /// The files cannot be listed or created.
+    #[error(transparent)]
+    Files(#[from] binlog_archive::Error),
+    /// A record is damaged, and it is not the last one.
+    #[error("the relay log is damaged in {} at offset {offset}; it is complete only through commit_ts {through}", path.display())]
+    Damaged {
+        /// The file.
+        path: PathBuf,
+        /// Where the damage begins.
+        offset: u64,
+        /// The last commit_ts before the damage.
+        through: CommitTs,
+    },
+    /// A file is missing.
+    #[error("file number {index} of the relay log is missing in {}; the log is complete only through commit_ts {through}", dir.display())]
+    MissingFile {
+        /// The directory.
+        dir: PathBuf,
+        /// The file's number.
+        index: u64,
+        /// The last commit_ts before the file.
+        through: CommitTs,
+    },
+    /// A record has the right checksum, but is no message of a relay log.
+    #[error("{} has a record at commit_ts {commit_ts} that does not belong in a relay log: {why}", path.display())]
+    Unreadable {
+        /// The file.
+        path: PathBuf,
+        /// The record's commit_ts.
+        commit_ts: CommitTs,
+        /// What is wrong with it.
+        why: String,
+    },
+    /// The directory has files that may not be a relay log. The drainer must not delete them.
+    #[error("log-dir {} has binlog files that may be no relay log ({why}); move them away, or set another log-dir", dir.display())]
+    ForeignFiles {
+        /// The directory.
+        dir: PathBuf,
+        /// What is wrong with them.
+        why: String,
+    },
+    /// The directory has the relay log of another source.
+    #[error("the relay log in {} belongs to cluster {found}, not to cluster {expected}; delete it if you no longer need it, or set another log-dir", dir.display())]
+    OtherCluster {
+        /// The directory.
+        dir: PathBuf,
+        /// The cluster of the log.
+        found: ClusterId,
+        /// The drainer's source.
+        expected: ClusterId,
+    },
+    /// The directory has no files.
+    #[error("{} has no relay log", dir.display())]
+    NoLog {
+        /// The directory.
+        dir: PathBuf,
+    },
+    /// Somebody has moved the checkpoint without this log.
+    #[error(
+        "the checkpoint is {checkpoint}, but the relay log covers only {covered}. The checkpoint was set back, or a drainer ran without this relay log"
+    )]
+    NotCovered {
+        /// The checkpoint in the destination.
+        checkpoint: CommitTs,
+        /// The log has all events of this range.
+        covered: Range,
+    },
+    /// The log is too new.
+    #[error(
+        "the relay log ends at commit_ts {end}, but a drainer that was killed before this log began may have applied changes up to {needed}"
+    )]
+    EndsEarly {
+        /// The end of the log.
+        end: CommitTs,
+        /// The destination has no changes above this.
+        needed: CommitTs,
+    },
+    /// It is not known where the destination is.
+    #[error("{0}")]
+    NoCheckpoint(String),
+    /// An event does not fit into a record.
+    #[error(
+        "the transaction at commit_ts {commit_ts} is too large for a record of the relay log; set worker-count above 1, so that the drainer divides it"
+    )]
+    TooLarge {
+        /// The transaction's commit_ts.
+        commit_ts: CommitTs,
+    },
+    /// A record of the Go version does not fit the destination.
+    #[error("{0}. Repair the destination, or add the commit_ts to ignore-txn-commit-ts")]
+    Mapping(#[from] binlog_sink::MapperError),
+}
+
+impl RelayError {
+    /// For `map_err`.
+    pub(super) fn file(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
+        move |source| RelayError::File { action, path: path.to_owned(), source }
+    }
+}

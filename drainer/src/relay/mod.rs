@@ -1,0 +1,27 @@
+//! The relay log: a local copy of the events that the sink gets.
+//!
+//! The sink applies transactions in parts, over several connections. So after a crash, the destination has a state that
+//! the source never had. Normally the next start repairs that. If the source is gone, [`recover`] repairs it from the
+//! relay log.
+//!
+//! The files have the names and the framing of binlog files. Their payloads are messages of `binlog_secondary`.
+//!
+//! **Invariant:** the sink gets an event only when the log has all events of its commit_ts, and they are durable.
+//!
+//! **Invariant:** the log has each event after the checkpoint once, in order.
+
+mod blocking;
+mod coverage;
+mod error;
+mod reader;
+mod recovery;
+mod survey;
+#[cfg(test)]
+mod tests;
+mod writer;
+
+pub(crate) use blocking::{Blocking, run_blocking};
+pub use error::RelayError;
+pub(crate) use reader::Reader;
+pub(crate) use recovery::recover;
+pub(crate) use writer::{Ready, Start, Writer};

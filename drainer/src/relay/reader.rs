@@ -1,0 +1,160 @@
+//! Reads the relay log, in order and with little memory.
+
+use std::path::{Path, PathBuf};
+use std::vec::IntoIter;
+
+use binlog_archive::FileInfo;
+use binlog_archive::framing::{CheckedRecord, CheckedRecords, list_files};
+use binlog_secondary::message::Binlog;
+use binlog_secondary::{Decoded, Decoder, read_message};
+use binlog_types::CommitTs;
+use jiff::tz::TimeZone;
+use prost::Message as _;
+
+use super::error::RelayError;
+
+/// [`Reader::next_events`] returns when it has read this many bytes.
+const BATCH_BYTES: usize = 1 << 20;
+
+/// A place between two records. All events up to `commit_ts` are before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Bookmark {
+    pub(super) commit_ts: CommitTs,
+    pub(super) file: u64,
+    pub(super) offset: u64,
+}
+
+/// Reads the messages after a bookmark. Skips those that the Go version has written again after a restart.
+#[derive(Debug)]
+pub(crate) struct Reader {
+    dir: PathBuf,
+    files: IntoIter<FileInfo>,
+    next_file: u64,
+    file: Option<(PathBuf, CheckedRecords)>,
+    /// The place after the record that is being read.
+    record: Option<Bookmark>,
+    /// Whether the last message says that the next record has the same commit_ts.
+    is_continued: bool,
+    /// The end of the last commit_ts that is read completely.
+    complete: Bookmark,
+    through: CommitTs,
+    /// It is not known yet whether this damage has destroyed an event that is needed.
+    damage: Option<RelayError>,
+    decoder: Decoder,
+}
+
+impl Reader {
+    /// Reads from `from` up to and including the commit_ts `through`.
+    pub(super) fn open(
+        dir: &Path,
+        from: Bookmark,
+        through: CommitTs,
+        zone: TimeZone,
+    ) -> Result<Self, RelayError> {
+        let mut files = list_files(dir)?;
+        files.retain(|file| file.name.index >= from.file);
+        Ok(Reader {
+            dir: dir.to_owned(),
+            files: files.into_iter(),
+            next_file: from.file,
+            file: None,
+            record: None,
+            is_continued: false,
+            complete: from,
+            through,
+            damage: None,
+            decoder: Decoder::new(zone),
+        })
+    }
+
+    /// The end of the last commit_ts that is read completely.
+    pub(super) fn complete(&self) -> Bookmark {
+        self.complete
+    }
+
+    /// Returns the next events. Empty: there are no more.
+    pub(crate) fn next_events(&mut self) -> Result<Vec<Decoded>, RelayError> {
+        let (mut events, mut bytes) = (Vec::new(), 0);
+        while bytes < BATCH_BYTES
+            && let Some(message) = self.next_message()?
+        {
+            bytes += message.encoded_len();
+            let decoded = self.decoder.event(message);
+            events.push(decoded.map_err(|why| self.unreadable(why))?);
+        }
+        Ok(events)
+    }
+
+    pub(super) fn next_message(&mut self) -> Result<Option<Binlog>, RelayError> {
+        loop {
+            if let (Some(end), Some((_, records))) = (self.record, &mut self.file) {
+                match read_message(records.payload()) {
+                    Ok(Some(message)) => {
+                        self.is_continued = message.is_continued;
+                        return Ok(Some(message));
+                    }
+                    Ok(None) if self.is_continued => {}
+                    Ok(None) => self.complete = end,
+                    Err(error) => return Err(self.unreadable(error.to_string())),
+                }
+            }
+            self.record = if self.complete.commit_ts < self.through { self.next_record()? } else { None };
+            if self.record.is_none() {
+                return Ok(None);
+            }
+        }
+    }
+
+    /// Moves to the next record with new events, and returns the place after it.
+    fn next_record(&mut self) -> Result<Option<Bookmark>, RelayError> {
+        loop {
+            let Some((path, records)) = &mut self.file else {
+                if !self.open_next_file()? {
+                    return self.damage.take().map_or(Ok(None), Err);
+                }
+                continue;
+            };
+            match records.advance().map_err(RelayError::file("read", path))? {
+                Some(CheckedRecord::Intact { commit_ts, end }) if commit_ts <= self.complete.commit_ts => {
+                    // All later events follow this record, so the damage before it does not matter.
+                    self.damage = None;
+                    self.complete.offset = end;
+                }
+                Some(CheckedRecord::Intact { commit_ts, end }) => {
+                    let end = Bookmark { commit_ts, file: self.complete.file, offset: end };
+                    return self.damage.take().map_or(Ok(Some(end)), Err);
+                }
+                // A crash has interrupted the last write. So the sink has not got these events.
+                Some(CheckedRecord::Damaged { is_last: true, .. }) if self.files.len() == 0 => {}
+                Some(CheckedRecord::Damaged { offset, .. }) => {
+                    let (path, through) = (path.clone(), self.complete.commit_ts);
+                    self.damage.get_or_insert(RelayError::Damaged { path, offset, through });
+                }
+                None => self.file = None,
+            }
+        }
+    }
+
+    /// Returns false if there is no further file.
+    fn open_next_file(&mut self) -> Result<bool, RelayError> {
+        let Some(FileInfo { path, name, .. }) = self.files.next() else { return Ok(false) };
+        if name.index != self.next_file {
+            let (dir, index, through) = (self.dir.clone(), self.next_file, self.complete.commit_ts);
+            self.damage.get_or_insert(RelayError::MissingFile { dir, index, through });
+        }
+        self.next_file = name.index + 1;
+        // The records of one commit_ts are always in one file.
+        if name.index != self.complete.file {
+            (self.complete.file, self.complete.offset) = (name.index, 0);
+        }
+        let records =
+            CheckedRecords::open(&path, self.complete.offset).map_err(RelayError::file("read", &path))?;
+        self.file = Some((path, records));
+        Ok(true)
+    }
+
+    fn unreadable(&self, why: String) -> RelayError {
+        let path = self.file.as_ref().map_or(&self.dir, |(path, _)| path).clone();
+        RelayError::Unreadable { path, commit_ts: self.record.unwrap_or(self.complete).commit_ts, why }
+    }
+}

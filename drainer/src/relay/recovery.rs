@@ -1,0 +1,211 @@
+//! Brings the destination to a consistent point from the relay log, without the source.
+
+use std::collections::HashSet;
+use std::mem;
+use std::path::Path;
+
+use binlog_archive::framing::list_files;
+use binlog_catalog::{Ddl, Event};
+use binlog_secondary::Decoded;
+use binlog_sink::{Checkpoint, Destination, Session, Sink, TableMapper, key_columns};
+use binlog_types::{ClusterId, CommitTs, SchemaVersion};
+use jiff::tz::TimeZone;
+
+use super::blocking::{Blocking, run_blocking};
+use super::coverage::Coverage;
+use super::error::RelayError;
+use super::reader::Reader;
+use super::survey::Survey;
+use crate::Error;
+use crate::reader_state::ReaderStateFile;
+use crate::settings::Settings;
+
+/// Applies the events after the checkpoint. Returns the commit_ts at which the destination then equals the source.
+/// Changes no table if the log is incomplete. After a crash, it can run again.
+pub(crate) async fn recover(
+    settings: &Settings,
+    destination: &Destination,
+    dir: &Path,
+) -> Result<CommitTs, Error> {
+    let coverage = Coverage::load(dir)?;
+    if coverage.is_none() && list_files(dir).map_err(RelayError::from)?.is_empty() {
+        return Err(RelayError::NoLog { dir: dir.to_owned() }.into());
+    }
+    let (cluster, compares_bytes) = match coverage {
+        Some(coverage) => (coverage.cluster, coverage.compares_bytes),
+        None => (only_cluster(settings, destination).await?, false),
+    };
+    let options = settings.sink_options(cluster, compares_bytes);
+    let sink = Sink::open(destination, options).await.map_err(Error::DestinationUnavailable)?;
+    let checkpoint = sink.checkpoint().await.map_err(Error::DestinationUnavailable)?;
+    let position = checkpoint.map(|checkpoint| checkpoint.commit_ts).or(settings.initial_commit_ts);
+    let position = position.ok_or_else(|| {
+        RelayError::NoCheckpoint(format!("cluster {cluster} has no checkpoint in the destination"))
+    })?;
+    let dir = dir.to_owned();
+    let (reader, end) = match run_blocking(move || open_reader(&dir, coverage, position)).await {
+        // A drainer has stopped cleanly, so the log is not needed.
+        Err(why) if checkpoint.is_some_and(|checkpoint| checkpoint.consistent) => {
+            tracing::info!(%why, "the relay log is not used, because the checkpoint is consistent");
+            return Ok(position);
+        }
+        opened => opened?,
+    };
+    let saved_skips = ReaderStateFile::open(&settings.data_dir, cluster, settings.accepted.clone())?.skips();
+    let saved_skips = saved_skips.into_iter().map(|skip| skip.commit_ts());
+    let mut recovery = Recovery {
+        skipped: saved_skips.chain(settings.event_filter.ignored_commits.iter().copied()).collect(),
+        sync_ddl: settings.event_filter.sync_ddl,
+        destination,
+        compares_bytes,
+        sink,
+        position,
+        events: Vec::new(),
+        mapper: None,
+        has_run_ddl: false,
+        keyless_tables: HashSet::new(),
+    };
+    tracing::info!(checkpoint = %position, through = %end, "applying the relay log");
+    if checkpoint.is_some_and(|checkpoint| checkpoint.consistent && checkpoint.commit_ts < end) {
+        recovery.save_checkpoint(position, false).await?;
+    }
+    recovery.apply_all(reader.into()).await?;
+    if checkpoint.is_none_or(|checkpoint| !checkpoint.consistent || checkpoint.commit_ts < end) {
+        recovery.save_checkpoint(end, true).await?;
+    }
+    recovery.sink.close().await.map_err(|source| Error::ApplyFailed { after: end, source })?;
+    Ok(end)
+}
+
+/// Checks the log. Returns a reader of the events after `checkpoint`, and their last commit_ts.
+pub(super) fn open_reader(
+    dir: &Path,
+    coverage: Option<Coverage>,
+    checkpoint: CommitTs,
+) -> Result<(Reader, CommitTs), RelayError> {
+    let Survey { start, end, coverage } = Survey::take(dir, coverage, checkpoint)?;
+    if let Some(coverage) = coverage.filter(|coverage| end.commit_ts < coverage.needed_through) {
+        return Err(RelayError::EndsEarly { end: end.commit_ts, needed: coverage.needed_through });
+    }
+    Ok((Reader::open(dir, start, end.commit_ts, TimeZone::system())?, end.commit_ts))
+}
+
+/// The Go version's log does not name its cluster. So the checkpoint table must have a single row.
+async fn only_cluster(settings: &Settings, destination: &Destination) -> Result<ClusterId, Error> {
+    let server = settings.checkpoint_destination.clone().map(Destination::MySql);
+    let mut session =
+        Session::open(server.as_ref().unwrap_or(destination)).await.map_err(Error::DestinationUnavailable)?;
+    let table = session.quoted_table_name(&settings.checkpoint_schema, &settings.checkpoint_table);
+    let rows = session.fetch_texts(&format!("SELECT CAST(clusterID AS CHAR) FROM {table}")).await;
+    session.close().await;
+    let ids = rows.map_err(Error::DestinationUnavailable)?.into_iter().flatten().flatten();
+    match ids.filter_map(|id| id.parse().ok()).collect::<Vec<u64>>()[..] {
+        [id] => Ok(ClusterId(id)),
+        ref ids => {
+            let why =
+                format!("{table} must have the checkpoint of exactly one cluster, but has those of {ids:?}");
+            Err(RelayError::NoCheckpoint(why).into())
+        }
+    }
+}
+
+struct Recovery<'a> {
+    /// The commit_ts values that an operator has told the drainer to skip, maybe after they were logged.
+    skipped: HashSet<CommitTs>,
+    sync_ddl: bool,
+    destination: &'a Destination,
+    compares_bytes: bool,
+    sink: Sink,
+    /// The saved checkpoint.
+    position: CommitTs,
+    /// The events that wait for the sink.
+    events: Vec<Event>,
+    /// For the events of the Go version. It is opened for the first one.
+    mapper: Option<TableMapper>,
+    has_run_ddl: bool,
+    /// The keyless tables that the log has warned about.
+    keyless_tables: HashSet<String>,
+}
+
+impl Recovery<'_> {
+    async fn apply_all(&mut self, mut reader: Blocking<Reader>) -> Result<(), Error> {
+        loop {
+            let events = reader.run(Reader::next_events).await?;
+            if events.is_empty() {
+                break;
+            }
+            for decoded in events {
+                match decoded {
+                    Decoded::Exact(event) | Decoded::Partial(event)
+                        if self.skipped.contains(&event.commit_ts()) =>
+                    {
+                        tracing::warn!(commit_ts = %event.commit_ts(), "skipped as the operator ordered");
+                    }
+                    Decoded::Exact(event) => self.events.push(event),
+                    Decoded::Partial(event) => self.add_partial(event).await?,
+                }
+            }
+            self.apply_events().await?;
+        }
+        if let Some(mapper) = self.mapper.take() {
+            mapper.close().await;
+        }
+        Ok(())
+    }
+
+    /// Adds an event of the Go version. Its rows get the destination's table definitions, and its DDL runs as text.
+    async fn add_partial(&mut self, event: Event) -> Result<(), Error> {
+        let mut mapper = match self.mapper.take() {
+            Some(mapper) => mapper,
+            None => {
+                self.apply_events().await?;
+                TableMapper::open(self.destination, self.compares_bytes).await.map_err(RelayError::from)?
+            }
+        };
+        match event {
+            Event::Transaction(txn) => {
+                let txn = mapper.map_transaction(txn).await.map_err(RelayError::from)?;
+                for change in txn.changes.iter().filter(|change| key_columns(&change.table.table).is_none()) {
+                    let table = format!("{}.{}", change.table.schema, change.table.table.name);
+                    if self.keyless_tables.insert(table.clone()) {
+                        tracing::warn!(
+                            table,
+                            "the Go version wrote this relay log, and did not note which changes it had applied: this keyless table may get rows twice"
+                        );
+                    }
+                }
+                self.events.push(Event::Transaction(txn));
+            }
+            // The Go version also logs the DDL that it does not apply.
+            Event::Ddl(_) if !self.sync_ddl => {}
+            Event::Ddl(ddl) => {
+                // With a checkpoint before and after each DDL, only the first DDL of a run can be in doubt.
+                self.apply_events().await?;
+                self.save_checkpoint(ddl.commit_ts.ts().prev().into(), false).await?;
+                let query = format!("use `{}`; {}", ddl.schema.replace('`', "``"), ddl.query);
+                let ddl = if ddl.schema.is_empty() { ddl } else { Ddl { query, ..ddl } };
+                let in_doubt = !mem::replace(&mut self.has_run_ddl, true);
+                mapper.run_ddl(&ddl, in_doubt).await.map_err(RelayError::from)?;
+                self.sink.reread_tables();
+                self.save_checkpoint(ddl.commit_ts, false).await?;
+            }
+        }
+        self.mapper = Some(mapper);
+        Ok(())
+    }
+
+    async fn apply_events(&mut self) -> Result<(), Error> {
+        let applied = self.sink.apply(mem::take(&mut self.events)).await;
+        applied.map_err(|source| Error::ApplyFailed { after: self.position, source })
+    }
+
+    async fn save_checkpoint(&mut self, commit_ts: CommitTs, consistent: bool) -> Result<(), Error> {
+        // The log lacks the DDLs that the filter has removed, so the schema version is not known. With 0, the next start
+        // looks it up by the commit_ts.
+        let checkpoint = Checkpoint { commit_ts, schema_version: SchemaVersion(0), consistent };
+        let saved = self.sink.save_checkpoint(checkpoint).await;
+        saved.map_err(|source| Error::ApplyFailed { after: self.position, source })?;
+        self.position = commit_ts;
+        Ok(())
+    }
+}

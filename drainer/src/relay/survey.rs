@@ -1,0 +1,59 @@
+//! Checks that a relay log has all events after a checkpoint, and finds its end.
+
+use std::path::Path;
+
+use binlog_archive::framing::list_files;
+use binlog_types::{CommitTs, Range};
+use jiff::tz::TimeZone;
+
+use super::coverage::Coverage;
+use super::error::RelayError;
+use super::reader::{Bookmark, Reader};
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Survey {
+    /// Where to begin reading.
+    pub(super) start: Bookmark,
+    /// The end of the last complete commit_ts, which is not below the checkpoint. What follows is left by a crash.
+    pub(super) end: Bookmark,
+    /// `None`: the Go version has written the log last. Then the checks rely on the records alone.
+    pub(super) coverage: Option<Coverage>,
+}
+
+impl Survey {
+    /// Reads the whole log. `coverage` is what its directory has.
+    pub(super) fn take(
+        dir: &Path,
+        coverage: Option<Coverage>,
+        checkpoint: CommitTs,
+    ) -> Result<Self, RelayError> {
+        let first_file = coverage.map_or(0, |coverage| coverage.first_file);
+        let file = list_files(dir)?.iter().map(|file| file.name.index).find(|index| *index >= first_file);
+        let file = file.ok_or_else(|| RelayError::NoLog { dir: dir.to_owned() })?;
+        let start = Bookmark { commit_ts: checkpoint, file, offset: 0 };
+        // If the checkpoint is above the coverage, the records between them show who has moved it.
+        let commit_ts = coverage.map_or(checkpoint, |coverage| coverage.through.min(checkpoint));
+        let mut reader = Reader::open(dir, Bookmark { commit_ts, ..start }, CommitTs::MAX, TimeZone::UTC)?;
+        let mut coverage = coverage;
+        while let Some(message) = reader.next_message()? {
+            coverage = coverage.filter(|_| message.has_details());
+        }
+        let end = reader.complete();
+        if let Some(Coverage { after, through, .. }) = coverage {
+            if file != first_file {
+                return Err(RelayError::MissingFile {
+                    dir: dir.to_owned(),
+                    index: first_file,
+                    through: after,
+                });
+            }
+            if !(after..=end.commit_ts).contains(&checkpoint) {
+                return Err(RelayError::NotCovered {
+                    checkpoint,
+                    covered: Range { after, through: through.max(end.commit_ts) },
+                });
+            }
+        }
+        Ok(Survey { start, end: Bookmark { commit_ts: end.commit_ts.max(checkpoint), ..end }, coverage })
+    }
+}

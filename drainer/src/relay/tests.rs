@@ -1,0 +1,240 @@
+//! Tests the writer, the reader and the survey together, on real files.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use binlog_archive::WriterOptions;
+use binlog_archive::framing::list_files;
+use binlog_catalog::meta::{parse_table, table_json};
+use binlog_catalog::{
+    ChangeKind, Chunk, ColumnType, Ddl, Event, RowChange, SchemaChange, TableBuilder, TableRef, Transaction,
+    Value,
+};
+use binlog_secondary::Decoded;
+use binlog_sink::Checkpoint;
+use binlog_testkit::fixtures;
+use binlog_types::{ClusterId, CommitTs, JobId, SchemaVersion, StartTs, SystemClock, TableId};
+use jiff::tz::TimeZone;
+use tempfile::tempdir;
+
+use super::coverage::Coverage;
+use super::recovery::open_reader;
+use super::{Reader, Ready, RelayError, Start, Writer};
+
+const NOW: u64 = 1000;
+const ONE_FILE: u64 = u64::MAX;
+const A_FILE_A_RECORD: u64 = 1;
+
+fn ts(raw: u64) -> CommitTs {
+    CommitTs::new(raw)
+}
+
+fn table() -> TableRef {
+    let table = TableBuilder::new(TableId(1), "t", SchemaVersion(1)).column("a", ColumnType::int()).build();
+    let table = parse_table(&table_json(&table).into(), table.version).unwrap();
+    TableRef { schema: "d".into(), table: Arc::new(table) }
+}
+
+fn chunk(commit_ts: u64, before: u64, through: Option<u64>) -> Event {
+    Event::Transaction(Transaction {
+        start_ts: StartTs::new(commit_ts - 1),
+        commit_ts: ts(commit_ts),
+        schema_version: SchemaVersion(1),
+        chunk: Chunk { before, through },
+        changes: vec![RowChange { table: table(), kind: ChangeKind::Insert(vec![Some(Value::Int(7))]) }],
+    })
+}
+
+fn txn(commit_ts: u64) -> Event {
+    chunk(commit_ts, 0, None)
+}
+
+fn ddl(commit_ts: u64, early_index_drop: bool) -> Event {
+    Event::Ddl(Ddl {
+        start_ts: StartTs::new(commit_ts - 2),
+        commit_ts: ts(commit_ts),
+        job_id: JobId(1),
+        job_type: 3,
+        schema: "d".to_owned(),
+        schema_version: SchemaVersion(1),
+        query: "CREATE TABLE t (a INT)".to_owned(),
+        user_query: String::new(),
+        zone: None,
+        changes: vec![SchemaChange::CreateTable(table())],
+        early_index_drop,
+    })
+}
+
+fn checkpoint(commit_ts: u64, consistent: bool) -> Checkpoint {
+    Checkpoint { commit_ts: ts(commit_ts), schema_version: SchemaVersion(1), consistent }
+}
+
+fn try_open(
+    dir: &Path,
+    max_file_bytes: u64,
+    checkpoint: Checkpoint,
+    cluster: u64,
+) -> Result<Writer, RelayError> {
+    let options = WriterOptions {
+        dir: dir.to_owned(),
+        max_file_bytes,
+        zone: TimeZone::UTC,
+        clock: SystemClock::handle(),
+    };
+    let (cluster, checkpoint) = (ClusterId(cluster), Some(checkpoint));
+    Writer::open(
+        options,
+        Start { cluster, compares_bytes: false, checkpoint, initial_commit_ts: None, now: ts(NOW) },
+    )
+}
+
+/// Opens the log of a drainer that has stopped cleanly at 5.
+fn open(dir: &Path, max_file_bytes: u64) -> Writer {
+    try_open(dir, max_file_bytes, checkpoint(5, true), 1).unwrap()
+}
+
+fn read_all(mut reader: Reader) -> Vec<Event> {
+    let batches =
+        std::iter::repeat_with(|| reader.next_events().unwrap()).take_while(|batch| !batch.is_empty());
+    batches.flatten().map(Decoded::into_event).collect()
+}
+
+/// Returns what the sink gets.
+fn write(log: &mut Writer, events: &[Event], complete_through: u64) -> Vec<Event> {
+    match log.write(events.to_vec(), ts(complete_through)).unwrap() {
+        Ready::Events(events) => events,
+        Ready::InLog(reader) => read_all(*reader),
+    }
+}
+
+/// Returns what a recovery applies.
+fn recovered(dir: &Path, checkpoint: u64) -> Result<Vec<Event>, RelayError> {
+    Ok(read_all(open_reader(dir, Coverage::load(dir)?, ts(checkpoint))?.0))
+}
+
+fn paths(dir: &Path) -> Vec<PathBuf> {
+    list_files(dir).unwrap().into_iter().map(|file| file.path).collect()
+}
+
+#[test]
+fn the_sink_gets_an_event_only_when_the_log_has_its_whole_commit_ts() {
+    let large = [ddl(20, true), chunk(20, 0, Some(1)), chunk(20, 1, Some(2)), chunk(20, 2, None)];
+    let events = [&[txn(10)], &large[..], &[ddl(30, false), ddl(30, false), txn(30), txn(40)]].concat();
+    for (max_file_bytes, at_once) in
+        [ONE_FILE, A_FILE_A_RECORD].into_iter().flat_map(|size| (1..5).map(move |n| (size, n)))
+    {
+        let dir = tempdir().unwrap();
+        let (mut log, mut applied, mut rest) = (open(dir.path(), max_file_bytes), Vec::new(), &events[..]);
+        for batch in events.chunks(at_once) {
+            rest = &rest[batch.len()..];
+            let complete_through = rest.first().map_or(50, |next| next.commit_ts().raw() - 1);
+            applied.extend(write(&mut log, batch, complete_through));
+            let complete = events.partition_point(|event| event.commit_ts() <= ts(complete_through));
+            assert_eq!(applied, events[..complete]);
+            assert_eq!(recovered(dir.path(), 5).unwrap(), applied);
+        }
+    }
+}
+
+#[test]
+fn a_crash_at_any_byte_leaves_whole_commits_and_the_next_run_adds_the_rest() {
+    let (dir, events) =
+        (tempdir().unwrap(), [txn(10), ddl(20, false), chunk(20, 0, Some(1)), chunk(20, 1, None)]);
+    write(&mut open(dir.path(), ONE_FILE), &events, 20);
+    let path = paths(dir.path()).remove(0);
+    let bytes = fs::read(&path).unwrap();
+    for len in (0..bytes.len()).rev().step_by(37) {
+        fs::write(&path, &bytes[..len]).unwrap();
+        let found = recovered(dir.path(), 5).unwrap();
+        assert!(found.is_empty() || found == events[..1], "{len}");
+        let mut log = try_open(dir.path(), ONE_FILE, checkpoint(5, false), 1).unwrap();
+        assert_eq!(write(&mut log, &events, 20), events);
+        assert_eq!(fs::read(&path).unwrap(), bytes, "{len}");
+    }
+}
+
+#[test]
+fn files_are_deleted_when_the_saved_checkpoint_has_passed_them() {
+    let dir = tempdir().unwrap();
+    let mut log = open(dir.path(), A_FILE_A_RECORD);
+    write(&mut log, &[txn(10), txn(20), txn(30)], 30);
+    log.prepare_checkpoint(ts(5), checkpoint(20, false)).unwrap();
+    assert_eq!(recovered(dir.path(), 5).unwrap().len(), 3);
+    log.prepare_checkpoint(ts(20), checkpoint(40, false)).unwrap();
+    assert_eq!(paths(dir.path()).len(), 2);
+    assert_eq!(recovered(dir.path(), 20).unwrap(), [txn(30)]);
+    assert_eq!(recovered(dir.path(), 40).unwrap(), []);
+    // Somebody has set the checkpoint back, or has replicated without this log.
+    for position in [19, 41] {
+        assert!(matches!(recovered(dir.path(), position), Err(RelayError::NotCovered { .. })), "{position}");
+    }
+}
+
+#[test]
+fn damage_is_an_error_unless_it_is_before_the_checkpoint() {
+    type Damage = fn(&[PathBuf]);
+    let flip: Damage = |paths| {
+        let mut bytes = fs::read(&paths[0]).unwrap();
+        bytes[40] ^= 1;
+        fs::write(&paths[0], bytes).unwrap();
+    };
+    let remove: Damage = |paths| fs::remove_file(&paths[1]).unwrap();
+    for (max_file_bytes, damage, text) in [
+        (ONE_FILE, flip, "at offset 0; it is complete only through commit_ts 5"),
+        (A_FILE_A_RECORD, flip, "at offset 0; it is complete only through commit_ts 5"),
+        (A_FILE_A_RECORD, remove, "file number 1 of the relay log is missing"),
+    ] {
+        let dir = tempdir().unwrap();
+        let mut log = open(dir.path(), max_file_bytes);
+        write(&mut log, &[txn(10), txn(20), txn(30), txn(40)], 40);
+        log.prepare_checkpoint(ts(5), checkpoint(30, false)).unwrap();
+        damage(&paths(dir.path()));
+        let error = recovered(dir.path(), 5).unwrap_err().to_string();
+        assert!(error.contains(text), "{error}");
+        assert_eq!(recovered(dir.path(), 30).unwrap(), [txn(40)]);
+
+        // With the source, the drainer continues. The new log helps once it has passed what the old one may have had.
+        let mut log = try_open(dir.path(), max_file_bytes, checkpoint(5, false), 1).unwrap();
+        write(&mut log, &[txn(10)], 10);
+        assert!(matches!(recovered(dir.path(), 5), Err(RelayError::EndsEarly { .. })));
+        write(&mut log, &[txn(NOW)], NOW);
+        assert_eq!(recovered(dir.path(), 5).unwrap(), [txn(10), txn(NOW)]);
+    }
+}
+
+#[test]
+fn a_clean_stop_is_consistent_only_after_all_that_an_earlier_run_has_logged() {
+    let dir = tempdir().unwrap();
+    write(&mut open(dir.path(), ONE_FILE), &[txn(10), txn(20)], 20);
+    let mut log = try_open(dir.path(), ONE_FILE, checkpoint(5, false), 1).unwrap();
+    assert!(!log.prepare_checkpoint(ts(5), checkpoint(10, true)).unwrap().consistent);
+    assert!(log.prepare_checkpoint(ts(10), checkpoint(20, true)).unwrap().consistent);
+}
+
+#[test]
+fn records_that_the_original_has_repeated_are_read_once() {
+    let dir = tempdir().unwrap();
+    fixtures::unpack_drainer_files("relay/seed", dir.path()).unwrap();
+    let (events, path) = (recovered(dir.path(), 0).unwrap(), paths(dir.path()).remove(0));
+    let bytes = fs::read(&path).unwrap();
+    // The original was killed in a write, and has begun again.
+    fs::write(&path, [&bytes[..bytes.len() - 9], &bytes, &bytes[..bytes.len() / 2]].concat()).unwrap();
+    assert_eq!(recovered(dir.path(), 0).unwrap(), events);
+    open(dir.path(), ONE_FILE);
+    assert!(!path.exists(), "our drainer replaces the original's log");
+}
+
+#[test]
+fn files_of_others_are_refused_and_kept() {
+    let dir = tempdir().unwrap();
+    fixtures::unpack_drainer_files("seed", dir.path()).unwrap();
+    let refused = try_open(dir.path(), ONE_FILE, checkpoint(5, true), 1);
+    assert!(matches!(refused, Err(RelayError::ForeignFiles { .. })), "{refused:?}");
+    assert_eq!(paths(dir.path()).len(), 1);
+
+    let dir = tempdir().unwrap();
+    open(dir.path(), ONE_FILE);
+    let refused = try_open(dir.path(), ONE_FILE, checkpoint(5, true), 2);
+    assert!(matches!(refused, Err(RelayError::OtherCluster { .. })), "{refused:?}");
+}

@@ -1,0 +1,258 @@
+//! Appends events to the relay log, and deletes the files that are no longer needed.
+
+use std::collections::VecDeque;
+use std::fs::{self, OpenOptions};
+use std::mem;
+use std::path::{Path, PathBuf};
+
+use binlog_archive::framing::{MAX_PAYLOAD, RecordFile, list_files, new_path, open_file};
+use binlog_archive::{FileInfo, WriterOptions};
+use binlog_catalog::Event;
+use binlog_secondary::Encoder;
+use binlog_secondary::message::Binlog;
+use binlog_sink::Checkpoint;
+use binlog_types::{ClusterId, CommitTs};
+use prost::Message as _;
+
+use super::coverage::Coverage;
+use super::error::RelayError;
+use super::reader::{Bookmark, Reader};
+use super::survey::Survey;
+
+/// The most bytes of messages in a record.
+const MAX_RECORD_BYTES: u64 = MAX_PAYLOAD - Binlog::CONTINUED.len() as u64;
+
+/// What a drainer knows when it starts.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Start {
+    pub(crate) cluster: ClusterId,
+    pub(crate) compares_bytes: bool,
+    pub(crate) checkpoint: Option<Checkpoint>,
+    /// Where the stream begins without a checkpoint. `None`: at the first checkpoint.
+    pub(crate) initial_commit_ts: Option<CommitTs>,
+    /// No earlier run can have applied an event above this.
+    pub(crate) now: CommitTs,
+}
+
+/// The events that the sink may get now.
+#[derive(Debug)]
+pub(crate) enum Ready {
+    Events(Vec<Event>),
+    /// Some of the events were held back, and are no longer in memory.
+    InLog(Box<Reader>),
+}
+
+/// The only writer of a relay log. After an error, open a new one.
+#[derive(Debug)]
+pub(crate) struct Writer {
+    options: WriterOptions,
+    encoder: Encoder,
+    coverage: Coverage,
+    file: RecordFile,
+    path: PathBuf,
+    closed_files: VecDeque<ClosedFile>,
+    /// The end of the last complete commit_ts.
+    complete: Bookmark,
+    /// Earlier runs may have applied events up to here.
+    earlier_runs_through: CommitTs,
+    unfinished: Option<Unfinished>,
+}
+
+#[derive(Debug)]
+struct ClosedFile {
+    index: u64,
+    path: PathBuf,
+    /// No record of the file is above this.
+    through: CommitTs,
+}
+
+/// The last record, while more events with its commit_ts may follow.
+#[derive(Clone, Copy, Debug)]
+struct Unfinished {
+    commit_ts: CommitTs,
+    bytes: u64,
+    is_ddl: bool,
+}
+
+impl Writer {
+    /// Continues the log if it is complete after the checkpoint. Otherwise replaces it with a new one.
+    pub(crate) fn open(options: WriterOptions, start: Start) -> Result<Self, RelayError> {
+        let dir = &options.dir;
+        let (old, files) = (Coverage::load(dir)?, list_files(dir)?);
+        check_owner(dir, old, &files, start.cluster)?;
+        let position = start.checkpoint.map(|checkpoint| checkpoint.commit_ts).or(start.initial_commit_ts);
+        let survey = position.filter(|_| old.is_some()).map(|position| Survey::take(dir, old, position));
+        let (coverage, end) = match survey {
+            Some(Ok(Survey { coverage: Some(coverage), end, .. })) => (coverage, end),
+            Some(Err(error @ RelayError::File { .. })) => return Err(error),
+            unusable => {
+                if let Some(Err(why)) = unusable {
+                    tracing::warn!(%why, "beginning a new relay log");
+                }
+                let first_file = files.last().map_or(0, |file| file.name.index + 1);
+                let was_killed = start.checkpoint.is_some_and(|checkpoint| !checkpoint.consistent);
+                let coverage = Coverage {
+                    cluster: start.cluster,
+                    compares_bytes: start.compares_bytes,
+                    first_file,
+                    after: position.unwrap_or(CommitTs::MAX),
+                    through: position.unwrap_or_default(),
+                    needed_through: if was_killed { start.now } else { CommitTs::ZERO },
+                };
+                coverage.save(dir)?;
+                (coverage, Bookmark { commit_ts: coverage.through, file: first_file, offset: 0 })
+            }
+        };
+        let (mut closed_files, mut path) = (VecDeque::new(), new_path(&options, end.file).1);
+        for file in files {
+            if file.name.index < coverage.first_file {
+                delete(&file.path)?;
+            } else if file.name.index < end.file {
+                closed_files.push_back(ClosedFile {
+                    index: file.name.index,
+                    path: file.path,
+                    through: end.commit_ts,
+                });
+            } else {
+                cut_off(&file.path, end.offset)?;
+                path = file.path;
+            }
+        }
+        Ok(Writer {
+            encoder: Encoder::new(options.zone.clone()),
+            file: open_file(dir, &path)?,
+            options,
+            coverage,
+            path,
+            closed_files,
+            complete: end,
+            earlier_runs_through: end.commit_ts.max(coverage.needed_through),
+            unfinished: None,
+        })
+    }
+
+    /// Makes the next events of the stream durable. No later event has a commit_ts at or below `complete_through`.
+    /// Holds back the events above it.
+    pub(crate) fn write(
+        &mut self,
+        mut events: Vec<Event>,
+        complete_through: CommitTs,
+    ) -> Result<Ready, RelayError> {
+        let held_from = self.unfinished.map(|_| self.complete);
+        for event in &events {
+            // After a restart, the log already has the first events.
+            if event.commit_ts() > self.complete.commit_ts
+                && let Some(message) = self.encoder.message(event)
+            {
+                self.append(event.commit_ts(), &message)?;
+            }
+        }
+        if self.unfinished.is_some_and(|record| record.commit_ts <= complete_through) {
+            self.finish_commit_ts()?;
+        }
+        self.file.sync().map_err(RelayError::file("write", &self.path))?;
+        if let Some(from) = held_from.filter(|from| *from != self.complete) {
+            let reader =
+                Reader::open(&self.options.dir, from, self.complete.commit_ts, self.options.zone.clone())?;
+            return Ok(Ready::InLog(Box::new(reader)));
+        }
+        events.retain(|event| event.commit_ts() <= self.complete.commit_ts.max(complete_through));
+        Ok(Ready::Events(events))
+    }
+
+    /// Call this before saving the checkpoint `next`. Deletes the files up to `saved`, the current checkpoint. Returns
+    /// `next`, which is not `consistent` if an earlier run may have applied more.
+    pub(crate) fn prepare_checkpoint(
+        &mut self,
+        saved: CommitTs,
+        next: Checkpoint,
+    ) -> Result<Checkpoint, RelayError> {
+        let coverage = &mut self.coverage;
+        coverage.after = coverage.after.min(next.commit_ts);
+        coverage.through = next.commit_ts;
+        let mut obsolete = Vec::new();
+        while let Some(file) = self.closed_files.pop_front_if(|file| file.through <= saved) {
+            (coverage.first_file, coverage.after) = (file.index + 1, file.through);
+            obsolete.push(file.path);
+        }
+        coverage.save(&self.options.dir)?;
+        obsolete.iter().try_for_each(|path| delete(path))?;
+        Ok(Checkpoint { consistent: next.consistent && next.commit_ts >= self.earlier_runs_through, ..next })
+    }
+
+    /// Removes the events that are held back. The Go version cannot continue after an incomplete record.
+    pub(crate) fn remove_held_events(&mut self) -> Result<(), RelayError> {
+        cut_off(&self.path, self.complete.offset)
+    }
+
+    /// The transactions of one commit_ts share a record. So the Go version, too, applies all of them or none.
+    fn append(&mut self, commit_ts: CommitTs, message: &Binlog) -> Result<(), RelayError> {
+        let (bytes, is_ddl) = (message.encode_to_vec(), message.ddl_data.is_some());
+        let mut record = Unfinished { commit_ts, bytes: bytes.len() as u64, is_ddl };
+        if record.bytes > MAX_RECORD_BYTES {
+            return Err(RelayError::TooLarge { commit_ts });
+        }
+        match self.unfinished {
+            None => {}
+            Some(last) if last.commit_ts != commit_ts => self.finish_commit_ts()?,
+            Some(last) if last.is_ddl || is_ddl || last.bytes + record.bytes > MAX_RECORD_BYTES => {
+                let finished = self.file.add(&Binlog::CONTINUED).and_then(|()| self.file.finish());
+                finished.map_err(RelayError::file("write", &self.path))?;
+            }
+            Some(last) => record.bytes += last.bytes,
+        }
+        self.unfinished = Some(record);
+        self.file.add(&bytes).map_err(RelayError::file("write", &self.path))
+    }
+
+    fn finish_commit_ts(&mut self) -> Result<(), RelayError> {
+        let Some(Unfinished { commit_ts, .. }) = self.unfinished.take() else { return Ok(()) };
+        self.file.finish().map_err(RelayError::file("write", &self.path))?;
+        self.complete = Bookmark { commit_ts, offset: self.file.len(), ..self.complete };
+        if self.file.len() >= self.options.max_file_bytes {
+            self.file.sync().map_err(RelayError::file("write", &self.path))?;
+            let (file, path) = new_path(&self.options, self.complete.file + 1);
+            self.file = open_file(&self.options.dir, &path)?;
+            let path = mem::replace(&mut self.path, path);
+            self.closed_files.push_back(ClosedFile { index: self.complete.file, path, through: commit_ts });
+            self.complete = Bookmark { commit_ts, file, offset: 0 };
+        }
+        Ok(())
+    }
+}
+
+/// The writer deletes files. So it refuses a directory that may have more than this drainer's relay log.
+fn check_owner(
+    dir: &Path,
+    coverage: Option<Coverage>,
+    files: &[FileInfo],
+    cluster: ClusterId,
+) -> Result<(), RelayError> {
+    let foreign = |why: String| RelayError::ForeignFiles { dir: dir.to_owned(), why };
+    if let Some(file) = files.iter().find(|file| file.name.text.contains('.')) {
+        return Err(foreign(format!("{} is compressed", file.name)));
+    }
+    let is_empty = |file: &FileInfo| fs::metadata(&file.path).is_ok_and(|metadata| metadata.len() == 0);
+    match coverage {
+        Some(Coverage { cluster: found, .. }) if found != cluster => {
+            Err(RelayError::OtherCluster { dir: dir.to_owned(), found, expected: cluster })
+        }
+        None if !files.iter().all(is_empty) => match Survey::take(dir, None, CommitTs::ZERO) {
+            Ok(survey) if survey.end.commit_ts > CommitTs::ZERO => Ok(()),
+            Ok(_) => Err(foreign("they have no complete record".to_owned())),
+            Err(error) => Err(foreign(error.to_string())),
+        },
+        _ => Ok(()),
+    }
+}
+
+/// Also syncs the file: a killed drainer may have left records that are not durable yet.
+fn cut_off(path: &Path, len: u64) -> Result<(), RelayError> {
+    let file = OpenOptions::new().write(true).open(path);
+    file.and_then(|file| file.set_len(len).and_then(|()| file.sync_all()))
+        .map_err(RelayError::file("write", path))
+}
+
+fn delete(path: &Path) -> Result<(), RelayError> {
+    fs::remove_file(path).map_err(RelayError::file("delete", path))
+}
