@@ -51,6 +51,7 @@ pub struct S3Server {
 
 struct State {
     service: S3Service,
+    buckets: PathBuf,
     fault: Mutex<S3Fault>,
     requests: AtomicU64,
     /// A write of S3 is atomic. One of `s3s-fs` has several steps, so it must run alone.
@@ -72,7 +73,13 @@ impl S3Server {
         let mut builder = S3ServiceBuilder::new(files);
         builder.set_auth(SimpleAuth::from_single("test", "test-secret-key"));
         let (fault, requests, one_writer) = Default::default();
-        let state = Arc::new(State { service: builder.build(), fault, requests, one_writer });
+        let state = Arc::new(State {
+            service: builder.build(),
+            buckets: dir.path().join("buckets"),
+            fault,
+            requests,
+            one_writer,
+        });
         let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
         listener.set_nonblocking(true)?;
         let port = listener.local_addr()?.port();
@@ -148,6 +155,11 @@ async fn answer(state: Arc<State>, request: Request<Incoming>) -> Option<Respons
         S3Fault::ReadOnly if !is_read => return error(403, "AccessDenied"),
         S3Fault::Slow(delay) => tokio::time::sleep(delay).await,
         _ => {}
+    }
+    // In S3, a prefix is no object. `s3s-fs` would try to read the directory.
+    let path = head.uri.path().trim_matches('/');
+    if is_read && path != BUCKET && state.buckets.join(path).is_dir() {
+        return error(404, "NoSuchKey");
     }
     let _guard =
         if is_read { Ok(state.one_writer.read().await) } else { Err(state.one_writer.write().await) };
