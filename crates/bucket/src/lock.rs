@@ -100,6 +100,8 @@ impl Holder {
         for _ in 0..2 * TAKEOVER_AFTER.as_millis() / POLL_INTERVAL.as_millis() {
             let previous = match self.read().await? {
                 None => None,
+                // Only the answer to our write was lost.
+                Some(entry) if entry.token == self.token => return Ok(entry.version),
                 Some(entry) if entry.owner == self.owner => Some(entry.version),
                 Some(Entry { owner, version, .. }) => {
                     let (first_version, seen_at) = first_seen.get_or_insert_with(|| {
