@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::TryStreamExt as _;
-use object_store::ObjectStore;
 use object_store::path::Path;
+use object_store::{ObjectMeta, ObjectStore};
 
 use crate::cipher::{self, FileKey};
 #[cfg(feature = "s3")]
@@ -72,18 +72,25 @@ impl Bucket {
     /// # Errors
     /// When the request fails.
     pub fn list(&self) -> Result<Vec<Object>, Error> {
-        let (prefix, bucket) = (self.object(""), self.clone());
-        let mut objects: Vec<Object> = request::run(async move {
-            let objects = prefix.store.list(Some(&prefix.path)).map_ok(|meta| Object {
-                name: bucket.name_of(&meta.location),
-                size: if bucket.key.is_some() { cipher::content_size(meta.size) } else { meta.size },
-                modified_millis: meta.last_modified.timestamp_millis().try_into().unwrap_or(0),
-            });
-            objects.try_collect().await.map_err(prefix.error("list"))
+        let prefix = self.object("");
+        let listing = request::run(async move {
+            prefix.store.list(Some(&prefix.path)).try_collect().await.map_err(prefix.error("list"))
         })?;
-        objects.retain(|object| !matches!(object.name.rsplit('/').next(), Some("" | LOCK_NAME)));
-        objects.sort();
-        Ok(objects)
+        Ok(self.objects_of(listing))
+    }
+
+    /// Lists the objects and the folders directly under the prefix, in order. Leaves out the lock.
+    ///
+    /// # Errors
+    /// When the request fails.
+    pub fn list_folder(&self) -> Result<(Vec<Object>, Vec<String>), Error> {
+        let prefix = self.object("");
+        let listing = request::run(async move {
+            prefix.store.list_with_delimiter(Some(&prefix.path)).await.map_err(prefix.error("list"))
+        })?;
+        let mut names: Vec<String> = listing.common_prefixes.iter().map(|path| self.name_of(path)).collect();
+        names.sort();
+        Ok((self.objects_of(listing.objects), names))
     }
 
     /// Lists the folders directly under the prefix, in order.
@@ -91,13 +98,12 @@ impl Bucket {
     /// # Errors
     /// When the request fails.
     pub fn folders(&self) -> Result<Vec<String>, Error> {
-        let prefix = self.object("");
-        let listing = request::run(async move {
-            prefix.store.list_with_delimiter(Some(&prefix.path)).await.map_err(prefix.error("list"))
-        })?;
-        let mut names: Vec<String> = listing.common_prefixes.iter().map(|path| self.name_of(path)).collect();
-        names.sort();
-        Ok(names)
+        Ok(self.list_folder()?.1)
+    }
+
+    pub(crate) fn contains(&self, name: &str) -> Result<bool, Error> {
+        let object = self.object(name);
+        Ok(request::run(async move { object.size().await })?.is_some())
     }
 
     /// Opens an object for reading.
@@ -170,6 +176,18 @@ impl Bucket {
         // `parse` keeps the name as it is. `from` escapes what cannot be in a name.
         let path = Path::parse(&url.path).unwrap_or_else(|_| Path::from(url.path.as_str()));
         ObjectHandle { store: Arc::clone(&self.store), path, url: url.without_options() }
+    }
+
+    fn objects_of(&self, listing: Vec<ObjectMeta>) -> Vec<Object> {
+        let object = |meta: ObjectMeta| Object {
+            name: self.name_of(&meta.location),
+            size: if self.key.is_some() { cipher::content_size(meta.size) } else { meta.size },
+            modified_millis: meta.last_modified.timestamp_millis().try_into().unwrap_or(0),
+        };
+        let mut objects: Vec<Object> = listing.into_iter().map(object).collect();
+        objects.retain(|object| !matches!(object.name.rsplit('/').next(), Some("" | LOCK_NAME)));
+        objects.sort();
+        objects
     }
 
     fn name_of(&self, path: &Path) -> String {

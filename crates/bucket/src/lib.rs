@@ -4,6 +4,7 @@
 //! - [`Bucket`] lists, reads and creates the objects under a prefix. An object never changes.
 //! - [`ObjectReader`] and [`ObjectWriter`] stream an object of any size.
 //! - [`WriterLock`] keeps a second writer away from a prefix.
+//! - [`Location`] is a file or a directory that may be local or in a bucket.
 //!
 //! All calls block, like those of `std::fs`. Each call repeats failed requests for a few seconds. After that, the caller
 //! decides: see [`Error::is_transient`].
@@ -17,6 +18,7 @@ mod client;
 mod credentials;
 mod download;
 mod error;
+mod location;
 mod lock;
 mod object;
 mod reader;
@@ -26,6 +28,7 @@ mod writer;
 pub use bucket::{Bucket, Object};
 pub use bucket_url::{BucketUrl, is_url};
 pub use error::Error;
+pub use location::{FileReader, Listing, Location, NewFile};
 pub use lock::WriterLock;
 pub use reader::ObjectReader;
 pub use writer::ObjectWriter;
