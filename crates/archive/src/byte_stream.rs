@@ -1,9 +1,8 @@
 //! Opens binlog files, and decompresses them if needed.
 
-use std::fs::File;
 use std::io::{self, BufReader, Read};
-use std::path::Path;
 
+use binlog_bucket::Location;
 use flate2::read::MultiGzDecoder;
 
 const BUFFER_BYTES: usize = 1 << 20;
@@ -18,8 +17,8 @@ pub(crate) type ByteStream = Box<dyn Read + Send>;
 
 /// Opens a binlog file, and returns its uncompressed bytes. The first bytes show whether the file is
 /// compressed with gzip, and whether it is a tar archive. Such an archive contains a single binlog file.
-pub(crate) fn open(path: &Path) -> io::Result<ByteStream> {
-    let mut file = BufReader::with_capacity(BUFFER_BYTES, File::open(path)?);
+pub(crate) fn open(file: &Location) -> io::Result<ByteStream> {
+    let mut file = BufReader::with_capacity(BUFFER_BYTES, file.open()?);
     let head = read_head(&mut file, GZIP.len())?;
     if head != GZIP {
         return Ok(Box::new(io::Cursor::new(head).chain(file)));

@@ -1,8 +1,8 @@
-//! Lists the binlog files in a directory.
+//! Lists the binlog files in a directory, which may be in a bucket.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
+use binlog_bucket::Location;
 use binlog_types::{CommitTs, Gap, Range};
 
 use crate::byte_stream::open;
@@ -13,7 +13,7 @@ use crate::{Error, FileName, Records};
 /// A binlog file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FileInfo {
-    /// The file's path.
+    /// The file's path, or its URL without options.
     pub path: PathBuf,
     /// The file's name.
     pub name: FileName,
@@ -24,34 +24,35 @@ pub struct FileInfo {
 /// The binlog files of a directory, in order.
 #[derive(Clone, Debug)]
 pub struct Archive {
-    dir: PathBuf,
+    dir: Location,
     files: Vec<FileInfo>,
 }
 
 impl Archive {
-    /// Lists a directory. If a file's name contains no commit_ts, reads it from the file's first record. Logs and
-    /// ignores files that are not binlog files.
+    /// Lists a directory, which may be a URL. If a file's name contains no commit_ts, reads it from the file's first
+    /// record. Logs and ignores files that are not binlog files.
     ///
     /// # Errors
     /// When the directory has no binlog file, two files have the same number, or a file starts with a corrupt
     /// record.
     pub fn open(dir: &Path) -> Result<Self, Error> {
-        let mut files = list_files(dir)?;
+        let dir = Location::new(dir)?;
+        let mut files = list_files_at(&dir)?;
         for file in &mut files {
             file.first = match file.name.first {
                 Some(first) => Some(first),
-                None => first_commit_ts(&file.path)?,
+                None => first_commit_ts(&dir.join(&file.name.text))?,
             };
         }
         if files.is_empty() {
-            return Err(Error::NoFile { dir: dir.to_owned() });
+            return Err(Error::NoFile { dir: dir.path().to_owned() });
         }
-        Ok(Archive { dir: dir.to_owned(), files })
+        Ok(Archive { dir, files })
     }
 
     /// The directory.
     pub fn dir(&self) -> &Path {
-        &self.dir
+        self.dir.path()
     }
 
     /// The files, in order.
@@ -101,22 +102,24 @@ impl Archive {
         let files_in_range =
             files_in_range.take_while(|f| f.first.is_some_and(|first| first <= range.through));
         let last_nonempty = self.files.iter().rev().find(|f| f.first.is_some()).map(|f| f.path.clone());
-        Records::new(files_in_range.map(|f| f.path.clone()).collect(), range, last_nonempty)
+        Records::new(files_in_range.map(|f| self.dir.join(&f.name.text)).collect(), range, last_nonempty)
     }
 }
 
 /// Lists the binlog files in order, without opening them.
 pub fn list_files(dir: &Path) -> Result<Vec<FileInfo>, Error> {
-    let io = |path: &Path, source| Error::Io { path: path.to_owned(), source };
+    list_files_at(&Location::local(dir))
+}
+
+fn list_files_at(dir: &Location) -> Result<Vec<FileInfo>, Error> {
+    let listing = dir.list().map_err(|source| Error::Io { path: dir.path().to_owned(), source })?;
     let mut files = Vec::new();
-    for entry in fs::read_dir(dir).map_err(|e| io(dir, e))? {
-        let entry = entry.map_err(|e| io(dir, e))?;
-        let text = entry.file_name().to_string_lossy().into_owned();
+    for (text, _) in listing.files {
         if FileName::is_companion(&text) {
             continue;
         }
         match FileName::parse(&text) {
-            Ok(name) => files.push(FileInfo { path: entry.path(), name, first: None }),
+            Ok(name) => files.push(FileInfo { path: dir.join(&text).path().to_owned(), name, first: None }),
             Err(_) => tracing::info!(name = text, "ignoring a file that is not a binlog file"),
         }
     }
@@ -132,8 +135,9 @@ pub fn list_files(dir: &Path) -> Result<Vec<FileInfo>, Error> {
 }
 
 /// The commit_ts of a file's first record; `None` if the file is empty or has only an incomplete record.
-fn first_commit_ts(path: &Path) -> Result<Option<CommitTs>, Error> {
-    let bytes = open(path).map_err(|e| read_error(path, 0, CommitTs::ZERO, e.into()))?;
+fn first_commit_ts(file: &Location) -> Result<Option<CommitTs>, Error> {
+    let path = file.path();
+    let bytes = open(file).map_err(|e| read_error(path, 0, CommitTs::ZERO, e.into()))?;
     let mut reader = RecordReader::new(bytes);
     match reader.read() {
         Ok(None) => {

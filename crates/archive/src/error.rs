@@ -25,6 +25,12 @@ pub enum Error {
         /// The error of the operating system.
         cause: std::io::Error,
     },
+    /// The bucket cannot be read or written.
+    #[error(transparent)]
+    Bucket(#[from] binlog_bucket::Error),
+    /// The thread that uploads has panicked, or has reported its error before.
+    #[error("the upload of the binlog files has failed; start again to continue from the checkpoint")]
+    UploadsEnded,
     /// A few rows are larger than a record can be.
     #[error("the rows of the transaction at commit_ts {commit_ts} are too large for a record of 2 GiB")]
     TooLarge {

@@ -11,7 +11,7 @@
 //! A payload is a `pb_binlog.Binlog`: the row changes of a transaction, or the text of a DDL. Each row has
 //! its column names and types. The files have no table definitions and no cluster id.
 //!
-//! - [`Writer`] appends events to the files of a directory.
+//! - [`Writer`] appends events to the files of a directory, [`BucketWriter`] to those in a bucket.
 //! - [`Archive`] lists the files of a directory, [`FileName`] parses their names.
 //! - [`Records`] reads the records of a range in order, [`RecordReader`] those of a single file.
 //! - [`Decoder`] converts records to events.
@@ -20,6 +20,7 @@
 //! - [`framing`] and [`conventions`] are the parts that the relay log uses, too.
 //! - [`rename_databases`] changes database names in a DDL.
 
+mod bucket_writer;
 mod byte_stream;
 mod checked_records;
 mod column;
@@ -37,8 +38,10 @@ mod record_file;
 mod records;
 mod rewrite;
 mod schema_details;
+mod spool;
 mod statement;
 mod tail;
+mod uploader;
 mod writer;
 
 /// Files and records, whatever their payloads.
@@ -57,6 +60,7 @@ pub mod conventions {
     pub use crate::encode::in_zone;
 }
 
+pub use bucket_writer::{BucketWriter, UploadOptions};
 pub use databases::rename_databases;
 pub use decode::Decoder;
 pub use directory::{Archive, FileInfo};

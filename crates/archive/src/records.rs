@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::vec::IntoIter;
 
+use binlog_bucket::Location;
 use binlog_proto::pb_binlog;
 use binlog_types::{CommitTs, Range};
 use prost::Message as _;
@@ -35,7 +36,7 @@ pub struct EarlyEnd {
 /// An incomplete record at the end of the last file is not an error, because the drainer may still be writing it. In
 /// any other file, an incomplete record is reported as corrupt.
 pub struct Records {
-    files: IntoIter<PathBuf>,
+    files: IntoIter<Location>,
     current: Option<(PathBuf, RecordReader<ByteStream>)>,
     /// The last file that is not empty.
     last_file: Option<PathBuf>,
@@ -55,7 +56,7 @@ struct Seen {
 }
 
 impl Records {
-    pub(crate) fn new(files: Vec<PathBuf>, range: Range, last_file: Option<PathBuf>) -> Self {
+    pub(crate) fn new(files: Vec<Location>, range: Range, last_file: Option<PathBuf>) -> Self {
         Records {
             files: files.into_iter(),
             current: None,
@@ -161,9 +162,10 @@ impl Records {
 
     fn open_next(&mut self) -> Result<(), Error> {
         match self.files.next() {
-            Some(path) => {
+            Some(file) => {
+                let path = file.path().to_owned();
                 let bytes =
-                    open(&path).map_err(|e| read_error(&path, 0, self.highest_commit_ts, e.into()))?;
+                    open(&file).map_err(|e| read_error(&path, 0, self.highest_commit_ts, e.into()))?;
                 self.current = Some((path, RecordReader::new(bytes)));
             }
             None => self.ended = true,

@@ -4,9 +4,9 @@
 //! again, and the writer skips those that the files already have.
 
 use std::fs::{self, File};
-use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
+use std::{io, mem};
 
 use binlog_catalog::Event;
 use binlog_types::{ClockHandle, CommitTs};
@@ -191,11 +191,29 @@ impl Writer {
         }
         self.file.finish().map_err(Error::writing(&self.path))?;
         if self.file.len() >= self.options.max_file_bytes {
-            self.file.sync().map_err(Error::writing(&self.path))?;
-            (self.index, self.path) = new_path(&self.options, self.index + 1);
-            self.file = open_file(&self.options.dir, &self.path)?;
+            self.next_file()?;
         }
         Ok(())
+    }
+
+    /// Syncs the current file, and begins the next one. No record may be unfinished. Returns the number and the path of
+    /// the synced file.
+    pub(crate) fn next_file(&mut self) -> Result<(u64, PathBuf), Error> {
+        self.file.sync().map_err(Error::writing(&self.path))?;
+        let (index, path) = new_path(&self.options, self.index + 1);
+        self.file = open_file(&self.options.dir, &path)?;
+        Ok((mem::replace(&mut self.index, index), mem::replace(&mut self.path, path)))
+    }
+
+    /// The current file.
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// The size of the current file, with the payload of the unfinished record.
+    pub(crate) fn file_bytes(&self) -> u64 {
+        let unfinished = self.unfinished.as_ref().filter(|record| !record.is_skipped);
+        self.file.len() + unfinished.map_or(0, |record| record.bytes)
     }
 }
 

@@ -2,6 +2,8 @@
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
+mod bucket;
+mod bucket_writer;
 mod fuzz;
 mod writer;
 

@@ -16,7 +16,7 @@ use proptest::prelude::*;
 
 use crate::{all, ddl, file, read};
 
-fn options(dir: &Path, max_file_bytes: u64) -> WriterOptions {
+pub(crate) fn options(dir: &Path, max_file_bytes: u64) -> WriterOptions {
     WriterOptions { dir: dir.to_owned(), max_file_bytes, zone: TimeZone::UTC, clock: SystemClock::handle() }
 }
 
@@ -33,7 +33,7 @@ fn insert(commit_ts: u64, id: i64, ty: ColumnType, value: Value) -> Event {
     })
 }
 
-fn text(commit_ts: u64, id: i64, bytes: usize) -> Event {
+pub(crate) fn text(commit_ts: u64, id: i64, bytes: usize) -> Event {
     insert(commit_ts, id, ColumnType::text(), Value::Text(vec![b'x'; bytes].into()))
 }
 

@@ -1,0 +1,74 @@
+//! The local directory in which binlog files wait for their upload.
+//!
+//! A closed file has its final name, which ends with the commit_ts of its first record. Its bytes no longer change.
+
+use std::fs::{self, DirBuilder, File};
+use std::io;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+
+use binlog_bucket::{Bucket, Object};
+use binlog_types::CommitTs;
+
+use crate::directory::list_files;
+use crate::{Error, FileInfo, FileName};
+
+/// The binlog files of a bucket, in order.
+pub(crate) fn list_objects(bucket: &Bucket) -> Result<Vec<(FileName, Object)>, Error> {
+    let (objects, _) = bucket.list_folder()?;
+    let objects = objects.into_iter().filter(|object| !FileName::is_companion(&object.name));
+    let mut files: Vec<_> =
+        objects.filter_map(|object| Some((FileName::parse(&object.name).ok()?, object))).collect();
+    files.sort_by(|(a, _), (b, _)| a.cmp(b));
+    Ok(files)
+}
+
+/// Gives a synced file its final name, durably.
+pub(crate) fn close_file(path: &Path, index: u64, first: CommitTs) -> Result<FileInfo, Error> {
+    let text = format!("{}-{first}", path.file_name().unwrap_or_default().display());
+    let closed = path.with_file_name(&text);
+    let rename = || {
+        fs::rename(path, &closed)?;
+        File::open(path.parent().unwrap_or(path))?.sync_all()
+    };
+    rename().map_err(Error::writing(path))?;
+    Ok(FileInfo { path: closed, name: FileName { index, first: Some(first), text }, first: Some(first) })
+}
+
+/// Prepares `dir` for a new writer. Afterwards it has only copies of the last objects, which tell the writer where to
+/// continue. Returns their paths.
+pub(crate) fn prepare(dir: &Path, bucket: &Bucket) -> Result<Vec<PathBuf>, Error> {
+    DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(Error::writing(dir))?;
+    let files = list_files(dir)?;
+    let mut objects: Vec<FileName> = list_objects(bucket)?.into_iter().map(|(name, _)| name).collect();
+    // The store may still complete the upload that the last process began. So upload the same file, and not another one
+    // with its number.
+    if let Some(file) = interrupted_upload(&files, &objects) {
+        bucket.upload(&file.name.text, &file.path)?;
+        tracing::info!(file = file.name.text, "uploaded a binlog file of the last run");
+        objects.push(file.name.clone());
+    }
+    // Newest first: after a crash in between, `interrupted_upload` decides as it did now.
+    for FileInfo { path, .. } in files.iter().rev() {
+        fs::remove_file(path).map_err(Error::writing(path))?;
+    }
+    let mut copies = Vec::new();
+    for name in objects.iter().rev() {
+        let (path, mut object) = (dir.join(&name.text), bucket.reader(&name.text)?);
+        let copied = File::create_new(&path).and_then(|mut file| io::copy(&mut object, &mut file));
+        let bytes = copied.map_err(Error::writing(&path))?;
+        copies.push(path);
+        // Files that somebody has copied from a directory can end with an empty one.
+        if bytes > 0 {
+            break;
+        }
+    }
+    Ok(copies)
+}
+
+/// The closed file that continues the objects. There is none if another writer has continued them since.
+fn interrupted_upload<'a>(files: &'a [FileInfo], objects: &[FileName]) -> Option<&'a FileInfo> {
+    let next_index = objects.last().map_or(0, |name| name.index + 1);
+    let file = files.iter().find(|file| objects.binary_search(&file.name).is_err())?;
+    Some(file).filter(|file| file.name.index == next_index && file.name.first.is_some())
+}
