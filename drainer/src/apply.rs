@@ -95,6 +95,8 @@ impl Applier {
         let mut stop_deadline: Option<Instant> = None;
         loop {
             let is_unsaved = self.applied_position != self.saved_position;
+            // The sink waits for its uploads, for example in an outage of the bucket.
+            let is_stalled = self.submitted.is_empty() && !self.sink.has_room();
             let after = self.applied_position.commit_ts;
             self.context.metrics.set_queue_sizes(
                 batches.len(),
@@ -109,7 +111,8 @@ impl Applier {
                     self.applied_position.commit_ts = start;
                     self.save_checkpoint(false).await?;
                 }
-                () = tokio::time::sleep_until(self.saved_at + CHECKPOINT_INTERVAL), if is_unsaved => self.save_checkpoint(false).await?,
+                () = tokio::time::sleep_until(self.saved_at + CHECKPOINT_INTERVAL), if is_unsaved || is_stalled => self.save_checkpoint(false).await?,
+                () = self.context.stop.cancelled(), if is_stalled => break,
                 finished = self.sink.wait_for_progress(), if !self.submitted.is_empty() => {
                     let ticket = finished.map_err(|source| Error::ApplyFailed { after, source })?;
                     self.finish_events(ticket).await?;
@@ -247,9 +250,13 @@ impl Applier {
             checkpoint = relay.run(move |log| log.prepare_checkpoint(after, checkpoint)).await?;
         }
         self.sink.save_checkpoint(checkpoint).await.map_err(|source| Error::ApplyFailed { after, source })?;
-        self.saved_position = self.applied_position;
         self.saved_at = Instant::now();
-        self.context.set_checkpoint(self.applied_position.commit_ts);
+        // With a bucket, the checkpoint stays behind until the events are uploaded.
+        let saved = self.sink.checkpoint().await.map_err(|source| Error::ApplyFailed { after, source })?;
+        if let Some(saved) = saved {
+            self.saved_position = Checkpoint { consistent: false, ..saved };
+            self.context.set_checkpoint(saved.commit_ts);
+        }
         Ok(())
     }
 }

@@ -250,6 +250,10 @@ pub struct Destination {
     pub dir: String,
     /// For db-type file.
     pub retention_time: i64,
+    /// For db-type file with a bucket: the size at which a file is uploaded.
+    pub object_size: Option<binlog_types::ByteSize>,
+    /// For db-type file with a bucket: the age at which a file is uploaded, such as `1m`.
+    pub object_age: String,
     /// A duration such as `1m`, or a number of days, as in the original. Default: 1m.
     pub read_timeout: serde_json::Value,
     /// Has no effect: changes of a row are always combined.

@@ -3,8 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use binlog_sink::{FileDestination, MySqlDestination};
-use binlog_types::parse_retention;
+use binlog_cli::hostname;
+use binlog_sink::{FileDestination, MySqlDestination, UploadOptions};
+use binlog_types::{ByteSize, parse_retention};
 
 use crate::settings::refuse;
 use crate::{Destination, Error, Syncer};
@@ -43,6 +44,8 @@ const SQL_MODES: [&str; 28] = [
 
 /// The default of the original, the Go version of TiDB Binlog.
 const DEFAULT_READ_TIMEOUT: Duration = Duration::from_secs(60);
+const DEFAULT_OBJECT_SIZE: ByteSize = ByteSize::mib(64);
+const DEFAULT_OBJECT_AGE: Duration = Duration::from_secs(60);
 
 /// Where the drainer writes.
 #[derive(Clone, Debug)]
@@ -86,15 +89,37 @@ pub(crate) fn check_type(db_type: &str) -> Result<(), Error> {
 }
 
 fn parse_files(to: &Destination, data_dir: &Path) -> Result<FileDestination, Error> {
-    if to.dir.contains("://") {
-        return refuse("dir in [syncer.to] must be a local directory; object storage is not supported yet");
-    }
+    let (dir, upload) = match to.dir.as_str() {
+        "" => (data_dir.to_owned(), None),
+        url if binlog_bucket::is_url(url) => (data_dir.join("uploads"), Some(parse_upload(to, data_dir)?)),
+        dir => (PathBuf::from(dir), None),
+    };
     let days = u64::try_from(to.retention_time).ok().filter(|days| *days > 0);
     Ok(FileDestination {
-        dir: if to.dir.is_empty() { data_dir.to_owned() } else { PathBuf::from(&to.dir) },
+        dir,
+        upload,
         savepoint: data_dir.join("savepoint"),
         retention: days.map(|days| Duration::from_secs(days.saturating_mul(24 * 3600))),
     })
+}
+
+fn parse_upload(to: &Destination, data_dir: &Path) -> Result<UploadOptions, Error> {
+    let url = to.dir.parse().map_err(|error| Error::Config(format!("dir in [syncer.to]: {error}")))?;
+    let object_age = match to.object_age.trim() {
+        "" => DEFAULT_OBJECT_AGE,
+        // Without a unit, the number would be days.
+        text => parse_retention(text).ok().filter(|_| text.parse::<u64>().is_err()).ok_or_else(|| {
+            Error::Config(format!("invalid object-age {text:?}: write a duration such as \"30s\" or \"5m\""))
+        })?,
+    };
+    let object_bytes = to.object_size.unwrap_or(DEFAULT_OBJECT_SIZE).0;
+    if object_bytes == 0 {
+        return refuse("object-size is 0; write a size such as \"64MiB\"");
+    }
+    let host = hostname().map_err(|e| Error::Config(format!("cannot read this machine's name: {e}")))?;
+    let data_dir = std::path::absolute(data_dir).map_err(Error::file("find", data_dir))?;
+    let owner = format!("the drainer in {host}:{}", data_dir.components().as_path().display());
+    Ok(UploadOptions { url, owner, object_bytes, object_age })
 }
 
 fn parse_mysql(

@@ -83,8 +83,8 @@ const DESTINATION: Group = Group::new(
         Flag::text("dest-path", "FILE", "The SQLite file, for -dest-db-type sqlite.").key("syncer.to.path"),
         Flag::text(
             "dest-dir",
-            "DIR",
-            "The directory of the binlog files, for -dest-db-type file. Default: the data directory.",
+            "PATH",
+            "The directory of the binlog files, or s3://BUCKET/PREFIX, for -dest-db-type file. Default: the data directory.",
         )
         .key("syncer.to.dir"),
         Flag::in_file(
@@ -92,6 +92,14 @@ const DESTINATION: Group = Group::new(
             "DAYS",
             "Delete binlog files this long after their last write. Default: never.",
         ),
+        Flag::in_file("syncer.to.object-size", "SIZE", "Upload a binlog file to the bucket when it has this size.")
+            .default("64MiB"),
+        Flag::in_file(
+            "syncer.to.object-age",
+            "DURATION",
+            "Upload a binlog file to the bucket when its first record is this old. The checkpoint follows the uploads.",
+        )
+        .default("1m"),
         Flag::integer("c", "N", "Connections that write in parallel.")
             .key("syncer.worker-count")
             .default("16"),

@@ -341,6 +341,7 @@ fn task_error(name: &'static str, result: Result<Result<(), Error>, JoinError>) 
 fn lock_directories(settings: &Settings) -> Result<Vec<DirLock>, Error> {
     let mut locks = vec![DirLock::take(&settings.data_dir)?];
     if let Output::Files(files) = &settings.destination
+        && files.upload.is_none()
         && files.dir.canonicalize().ok() != settings.data_dir.canonicalize().ok()
     {
         locks.push(DirLock::take(&files.dir)?);

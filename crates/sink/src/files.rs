@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use binlog_archive::{Writer, WriterOptions};
+use binlog_archive::{UploadOptions, WriterOptions};
 use binlog_catalog::Event;
 use binlog_types::{CommitTs, SchemaVersion, SystemClock};
 use jiff::tz::TimeZone;
@@ -11,6 +11,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 
 use crate::checkpoint::FileCheckpoint;
+use crate::file_writer::FileWriter;
 use crate::{Checkpoint, Error};
 
 /// The size at which the next file begins, as in the Go version.
@@ -22,6 +23,8 @@ const RETENTION_CHECK_INTERVAL: Duration = Duration::from_secs(3600);
 pub struct FileDestination {
     /// The directory. It must exist, and the caller must keep other writers away from it.
     pub dir: PathBuf,
+    /// Moves the files to a bucket. Then `dir` has only those that are not uploaded yet, and need not exist.
+    pub upload: Option<UploadOptions>,
     /// The file for the checkpoint.
     pub savepoint: PathBuf,
     /// How long a file is kept after its last write. None: for ever.
@@ -32,7 +35,7 @@ pub struct FileDestination {
 #[derive(Debug)]
 pub(crate) struct FileSink {
     /// None after an error, because the file may end with half a record.
-    writer: Option<Box<Writer>>,
+    writer: Option<FileWriter>,
     destination: FileDestination,
     pub(crate) checkpoint: Option<Checkpoint>,
     pub(crate) last_ticket: u64,
@@ -45,12 +48,17 @@ impl FileSink {
             let saved = FileCheckpoint::new(&destination.savepoint).load()?;
             let (dir, zone, clock) = (destination.dir.clone(), TimeZone::system(), SystemClock::handle());
             let options = WriterOptions { dir, max_file_bytes: MAX_FILE_BYTES, zone, clock };
-            let writer = Box::new(Writer::open(options, saved.map(|checkpoint| checkpoint.commit_ts))?);
+            let saved_through = saved.map(|checkpoint| checkpoint.commit_ts);
+            let writer = FileWriter::open(options, destination.upload.clone(), saved_through)?;
             let checkpoint = saved.or_else(|| writer.last_existing().map(checkpoint_without_savepoint));
             let check_retention_at = Instant::now();
             Ok(FileSink { writer: Some(writer), destination, checkpoint, last_ticket: 0, check_retention_at })
         };
         spawn_blocking(open).await.unwrap_or(Err(Error::FileWriterFailed))
+    }
+
+    pub(crate) fn has_room(&self) -> bool {
+        self.writer.as_ref().is_none_or(FileWriter::has_room)
     }
 
     pub(crate) async fn submit(&mut self, events: Vec<Event>) -> Result<u64, Error> {
@@ -65,16 +73,17 @@ impl FileSink {
         if retention.is_some() {
             self.check_retention_at = Instant::now() + RETENTION_CHECK_INTERVAL;
         }
-        self.with_writer(move |writer| {
-            writer.sync(checkpoint.commit_ts)?;
-            savepoint.save(&checkpoint)?;
+        let save = move |writer: &mut FileWriter| {
+            let durable = writer.sync(checkpoint)?;
+            if let Some(checkpoint) = &durable {
+                savepoint.save(checkpoint)?;
+            }
             if let Some(Err(error)) = retention.map(|retention| writer.delete_old_files(retention)) {
                 tracing::warn!(%error, "cannot delete old binlog files; trying again in an hour");
             }
-            Ok(())
-        })
-        .await?;
-        self.checkpoint = Some(checkpoint);
+            Ok(durable)
+        };
+        self.checkpoint = self.with_writer(save).await?.or(self.checkpoint);
         Ok(())
     }
 
@@ -83,14 +92,15 @@ impl FileSink {
         spawn_blocking(move || Ok(writer.close()?)).await.unwrap_or(Err(Error::FileWriterFailed))
     }
 
-    async fn with_writer(
+    async fn with_writer<T: Send + 'static>(
         &mut self,
-        work: impl FnOnce(&mut Writer) -> Result<(), Error> + Send + 'static,
-    ) -> Result<(), Error> {
+        work: impl FnOnce(&mut FileWriter) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
         let mut writer = self.writer.take().ok_or(Error::FileWriterFailed)?;
-        let worked = spawn_blocking(move || work(&mut writer).map(|()| writer)).await;
-        self.writer = Some(worked.unwrap_or(Err(Error::FileWriterFailed))?);
-        Ok(())
+        let worked = spawn_blocking(move || work(&mut writer).map(|result| (writer, result))).await;
+        let (writer, result) = worked.unwrap_or(Err(Error::FileWriterFailed))?;
+        self.writer = Some(writer);
+        Ok(result)
     }
 }
 

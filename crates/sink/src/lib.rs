@@ -23,6 +23,7 @@ mod ddl;
 mod dml;
 mod error;
 mod error_class;
+mod file_writer;
 mod files;
 mod mysql;
 mod options;
@@ -37,6 +38,7 @@ mod statement_observer;
 mod table_mapper;
 mod warn_once;
 
+pub use binlog_archive::UploadOptions;
 pub use ddl::recycle_bin::RecycleBin;
 pub use ddl::scope::DdlScope;
 pub use error::{Error, ErrorLocation, shorten_sql};

@@ -123,7 +123,7 @@ impl Sink {
         match &self.backend {
             Backend::MySql(sink) => sink.has_room(),
             Backend::Sqlite(sink) => sink.has_room(),
-            Backend::Files(_) => true,
+            Backend::Files(sink) => sink.has_room(),
         }
     }
 
@@ -180,6 +180,9 @@ impl Sink {
 
     /// Saves the checkpoint, if the sink keeps one. First wait until all events up to the checkpoint are durable
     /// ([`Sink::wait_for_progress`]).
+    ///
+    /// A sink that writes to a bucket saves it only in a later call, when the events are uploaded. [`Sink::checkpoint`]
+    /// tells what is saved.
     ///
     /// # Errors
     /// If the destination cannot be written.
