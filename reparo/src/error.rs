@@ -434,7 +434,7 @@ pub enum Error {
     },
     /// A signal ended the backup.
     #[error(
-        "interrupted. The backup is incomplete, and its directory has the ending .incomplete: to start anew, run the same command again"
+        "interrupted. The backup is incomplete, and a local directory has the ending .incomplete: to start anew, run the same command again"
     )]
     BackupInterrupted,
     /// A chart cannot be drawn.

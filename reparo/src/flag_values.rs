@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use binlog_bucket::Location;
 use binlog_catalog::{TableFilter, wildcard_pattern};
 use binlog_range::{
     Bounds, BoundsSettings, ClusterAccess, RangeSettings, Renames, RequiredNames, RunningPumps, Source,
@@ -138,6 +139,8 @@ impl RangeFlags {
                     "the binlog files of a drainer cannot be restored into SQLite, because their DDL is MySQL's text. Restore into MySQL, MariaDB or TiDB, or read from pumps",
                 );
             }
+            // Refuse a URL with credentials before anything shows it.
+            Location::new(self.data_dir.as_ref()).map_err(|error| Error::Config(error.to_string()))?;
             // For `print`, keep TIMESTAMPs as stored in the files, as the original does. For other destinations,
             // convert them to the form that pumps send.
             let time_zone = (self.dest_type != "print").then(|| self.archive_zone()).transpose()?;

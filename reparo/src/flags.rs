@@ -10,7 +10,7 @@ pub(crate) const SOURCE: Group = Group::new(
             "WHERE",
             "pd://HOST:PORT: all pumps that are registered in this PD. tikv://HOST:PORT, also with the address of PD: the last minutes from TiKV itself, \
              without any pump. A directory: the data of a stopped pump, an embedded cluster, or the binlog files of a \
-             drainer. Repeat it to add the data of a dead pump to those that run.",
+             drainer. s3://BUCKET/PREFIX: binlogs in a bucket. Repeat it to add the data of a dead pump to those that run.",
         )
         .repeatable(),
         Flag::text(
@@ -41,7 +41,7 @@ pub(crate) const RANGE: Group = Group::new(
             "full-backup",
             "PATH",
             "Start where this full backup ends: a directory of `reparo backup`, Dumpling or mydumper, BR's `backupmeta`, or a dump by mysqldump --master-data. \
-             `reparo restore` loads a directory first.",
+             `reparo restore` loads a directory first. The backup can be in a bucket: s3://BUCKET/PREFIX.",
         ),
         Flag::integer("after-tso", "TSO", "Start after this TSO, for example the one of a backup.").default("0"),
         Flag::switch("allow-gaps", "Continue if binlogs in the range are purged or missing. The summary lists the gaps."),
@@ -188,7 +188,11 @@ pub(crate) const DESTINATION: Group = Group::new(
             "FORMAT",
             "The form of the output: text, sql, json or csv. activity, check and actions write text or json. Default: text.",
         ),
-        Flag::text("out", "FILE", "Write to this new file, or backup directory. Default: standard output."),
+        Flag::text(
+            "out",
+            "PATH",
+            "Write to this new file, or backup directory. A directory can be s3://BUCKET/PREFIX. Default: standard output.",
+        ),
         Flag::switch("dry-run", "Only show what would be done."),
         Flag::list("rename", "OLD:NEW,…", "Restore databases under other names, beside the live data."),
         Flag::text(
@@ -298,7 +302,7 @@ pub(crate) const OLDER_NAMES: Group = Group::new(
             "Read the data directories of stopped pumps; changes nothing there. Add -from-pump if other pumps still run.",
         )
         .repeatable(),
-        Flag::text("data-dir", "DIR", "Read the binlog files of an original drainer in this directory."),
+        Flag::text("data-dir", "PATH", "Read the binlog files of a drainer in this directory or bucket."),
         Flag::text("start-datetime", "TIME", "Start here, inclusive. Overrides -start-tso."),
         Flag::text("stop-datetime", "TIME", "Stop here, inclusive. Overrides -stop-tso."),
         Flag::integer("start-tso", "TSO", "Start here, inclusive. 0: at the beginning.").default("0"),

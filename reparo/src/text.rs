@@ -108,6 +108,9 @@ pub(crate) fn open(path: &Path) -> Result<(Box<dyn Write + Send>, String), Error
         return Ok((Box::new(BufWriter::with_capacity(1 << 16, io::stdout())), "stdout".to_owned()));
     }
     let name = path.display().to_string();
+    if binlog_bucket::is_url(&name) {
+        return Err(Error::Config("-out must be a local file for this output, but it is a URL".to_owned()));
+    }
     let file = File::create_new(path).map_err(|source| Error::Output { path: name.clone(), source })?;
     Ok((Box::new(BufWriter::with_capacity(1 << 16, file)), name))
 }

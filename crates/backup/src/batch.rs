@@ -50,12 +50,12 @@ impl BatchReader {
         columns: Vec<String>,
         bytes_read: Arc<AtomicU64>,
     ) -> Result<Self, Error> {
-        let bytes = byte_source::open(&file.path, file.sha256.as_deref(), bytes_read)?;
+        let bytes = byte_source::open(&file.location, file.sha256.as_deref(), bytes_read)?;
         let rows = match file.is_csv {
             true => Rows::Csv(CsvRows::new(bytes, columns)),
             false => Rows::Sql(SqlRows::new(bytes, &table.name)),
         };
-        Ok(BatchReader { path: file.path.clone(), rows, next_row: None })
+        Ok(BatchReader { path: file.location.path().to_owned(), rows, next_row: None })
     }
 
     /// Reads the next batch. None: the file has no more rows.
@@ -131,7 +131,12 @@ mod tests {
             "/*!40103 SET TIME_ZONE='+08:00' */;\nINSERT INTO t VALUES {row},{row},{row},{row};INSERT INTO t (a) VALUES (1),(2);"
         );
         fs::write(&path, text).unwrap();
-        let file = DataFile { path, bytes: 0, is_csv: false, sha256: None };
+        let file = DataFile {
+            location: binlog_bucket::Location::local(path),
+            bytes: 0,
+            is_csv: false,
+            sha256: None,
+        };
         let table = BackupTable {
             database: "d".to_owned(),
             name: "t".to_owned(),

@@ -1,8 +1,9 @@
 //! Reads the metadata of BR, TiDB's backup tool.
 
-use std::fs;
+use std::io::{self, Read as _, Seek as _, SeekFrom};
 use std::path::Path;
 
+use binlog_bucket::Location;
 use binlog_types::ClusterId;
 use prost::Message as _;
 
@@ -63,16 +64,22 @@ struct Schema {
 }
 
 /// Reads a `backupmeta`.
-pub(crate) fn read(path: &Path) -> Result<Backup, String> {
-    let size = fs::metadata(path).map_err(|e| e.to_string())?.len();
-    if size > MAX_META_BYTES {
-        return Err(format!("it has {size} bytes, which is too much for a backupmeta"));
-    }
-    let bytes = fs::read(path).map_err(|e| e.to_string())?;
-    parse(&bytes, path.parent().unwrap_or(Path::new("")))
+pub(crate) fn read(file: &Location) -> Result<Backup, String> {
+    parse(&read_bytes(file).map_err(|e| e.to_string())?, &file.directory())
 }
 
-fn parse(bytes: &[u8], dir: &Path) -> Result<Backup, String> {
+fn read_bytes(file: &Location) -> io::Result<Vec<u8>> {
+    let (mut content, mut bytes) = (file.open()?, Vec::new());
+    let size = content.seek(SeekFrom::End(0))?;
+    if size > MAX_META_BYTES {
+        return Err(io::Error::other(format!("it has {size} bytes, which is too much for metadata")));
+    }
+    content.rewind()?;
+    content.read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+fn parse(bytes: &[u8], dir: &Location) -> Result<Backup, String> {
     let meta = BackupMeta::decode(bytes).map_err(|e| {
         format!("it is not a backupmeta, or is encrypted: {e}. Give the backup's end-version as -after-tso")
     })?;
@@ -111,7 +118,7 @@ fn parse(bytes: &[u8], dir: &Path) -> Result<Backup, String> {
 /// without the list of tables.
 fn read_schemas(
     index: &MetaFile,
-    dir: &Path,
+    dir: &Location,
     files: &mut usize,
     out: &mut Vec<Schema>,
 ) -> Result<(), String> {
@@ -122,14 +129,11 @@ fn read_schemas(
             return Err(format!("it has more than {MAX_META_FILES} files"));
         }
         // Ignore any directory in `name`: the files are next to `backupmeta`.
-        let path = dir
-            .join(Path::new(name).file_name().ok_or_else(|| format!("{name:?} is not the name of a file"))?);
-        let with_path = |why: String| format!("{}: {why}", path.display());
-        let size = fs::metadata(&path).map_err(|e| with_path(e.to_string()))?.len();
-        if size > MAX_META_BYTES {
-            return Err(with_path(format!("it has {size} bytes, which is too much for a list of tables")));
-        }
-        let bytes = fs::read(&path).map_err(|e| with_path(e.to_string()))?;
+        let name =
+            Path::new(name).file_name().ok_or_else(|| format!("{name:?} is not the name of a file"))?;
+        let file = dir.join(&name.to_string_lossy());
+        let with_path = |why: String| format!("{}: {why}", file.path().display());
+        let bytes = read_bytes(&file).map_err(|e| with_path(e.to_string()))?;
         let nested_index = MetaFile::decode(bytes.as_slice()).map_err(|e| with_path(e.to_string()))?;
         read_schemas(&nested_index, dir, files, out)?;
     }
@@ -148,6 +152,8 @@ fn table_name(schema: &Schema) -> Option<TableName> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     const TSO: u64 = 420_747_102_018_863_124;
@@ -169,7 +175,7 @@ mod tests {
         // A field that is not known here.
         bytes.extend([0x7a, 0x01, 0x78]);
         let here = tempfile::tempdir().unwrap();
-        let of = |bytes: &[u8]| parse(bytes, here.path());
+        let of = |bytes: &[u8]| parse(bytes, &Location::local(here.path()));
         let backup = of(&bytes).unwrap();
         assert_eq!((backup.tso.raw(), backup.cluster), (TSO, Some(ClusterId(7))));
         let tables = vec![("Shop".to_owned(), "t".to_owned())];
@@ -191,5 +197,15 @@ mod tests {
         let last = MetaFile { meta_files: Vec::new(), schemas: meta.schemas };
         fs::write(here.path().join("backupmeta.schema.2"), last.encode_to_vec()).unwrap();
         assert!(of_second().contains("2 tables of the databases Shop:"), "{}", of_second());
+
+        let store = binlog_testkit::S3Server::start();
+        let bucket = Location::new(store.url("br").as_ref()).unwrap().bucket().unwrap();
+        bucket.create("backupmeta", &second.encode_to_vec()).unwrap();
+        for name in ["backupmeta.schema.1", "backupmeta.schema.2"] {
+            bucket.upload(name, &here.path().join(name)).unwrap();
+        }
+        for path in ["br", "br/backupmeta"] {
+            assert_eq!(Backup::read(store.url(path).as_ref()).unwrap().description, of_second());
+        }
     }
 }

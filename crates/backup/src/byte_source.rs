@@ -1,11 +1,10 @@
 //! Opens a file of a backup: decompresses it, and checks its SHA-256.
 
-use std::fs::File;
 use std::io::{self, BufReader, Read};
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use binlog_bucket::{FileReader, Location};
 use flate2::read::MultiGzDecoder;
 use sha2::{Digest as _, Sha256};
 
@@ -24,18 +23,17 @@ pub(crate) type PlainBytes = BufReader<Box<dyn Read + Send>>;
 ///
 /// If `sha256` is given, verifies the whole file first, so that no row of a corrupt file is loaded.
 pub(crate) fn open(
-    path: &Path,
+    location: &Location,
     sha256: Option<&str>,
     bytes_read: Arc<AtomicU64>,
 ) -> Result<PlainBytes, Error> {
     if let Some(expected) = sha256 {
-        check_sha256(path, expected)?;
+        check_sha256(location, expected)?;
     }
-    let read_error = |source| Error::Read { path: path.to_owned(), source };
-    let file = File::open(path).map_err(read_error)?;
+    let file = location.open().map_err(Error::reading(location))?;
     let mut stored = BufReader::with_capacity(BUFFER_BYTES, CountedFile { file, bytes_read });
     let mut head = Vec::with_capacity(ZSTD.len());
-    stored.by_ref().take(ZSTD.len() as u64).read_to_end(&mut head).map_err(read_error)?;
+    stored.by_ref().take(ZSTD.len() as u64).read_to_end(&mut head).map_err(Error::reading(location))?;
     let (is_gzip, is_zstd) = (head.starts_with(GZIP), head.starts_with(ZSTD));
     let stored = io::Cursor::new(head).chain(stored);
     let plain: Box<dyn Read + Send> = if is_gzip {
@@ -49,12 +47,11 @@ pub(crate) fn open(
 }
 
 /// Compares a file with its SHA-256 in `checksums.json`.
-pub(crate) fn check_sha256(path: &Path, expected: &str) -> Result<(), Error> {
-    let read_error = |source| Error::Read { path: path.to_owned(), source };
-    let mut file = File::open(path).map_err(read_error)?;
+pub(crate) fn check_sha256(location: &Location, expected: &str) -> Result<(), Error> {
+    let mut file = location.open().map_err(Error::reading(location))?;
     let (mut digest, mut buffer) = (Sha256::new(), vec![0; BUFFER_BYTES]);
     loop {
-        match file.read(&mut buffer).map_err(read_error)? {
+        match file.read(&mut buffer).map_err(Error::reading(location))? {
             0 => break,
             length => digest.update(buffer.get(..length).unwrap_or_default()),
         }
@@ -63,12 +60,12 @@ pub(crate) fn check_sha256(path: &Path, expected: &str) -> Result<(), Error> {
         return Ok(());
     }
     let why = "its SHA-256 is not that of checksums.json: the file was changed or damaged after the backup";
-    Err(Error::Invalid { path: path.to_owned(), why: why.to_owned() })
+    Err(Error::invalid(location, why))
 }
 
 /// Counts the bytes that are read from a file.
 struct CountedFile {
-    file: File,
+    file: Box<dyn FileReader>,
     bytes_read: Arc<AtomicU64>,
 }
 
@@ -84,13 +81,15 @@ impl Read for CountedFile {
 mod tests {
     use std::fs;
     use std::io::Write as _;
+    use std::path::Path;
 
     use super::*;
 
     fn read(path: &Path, sha256: Option<&str>) -> Result<String, String> {
         let bytes_read = Arc::new(AtomicU64::new(0));
         let mut text = String::new();
-        let mut file = open(path, sha256, Arc::clone(&bytes_read)).map_err(|error| format!("{error:?}"))?;
+        let mut file = open(&Location::local(path), sha256, Arc::clone(&bytes_read))
+            .map_err(|error| format!("{error:?}"))?;
         file.read_to_string(&mut text).map_err(|error| error.to_string())?;
         assert_eq!(bytes_read.load(Ordering::Relaxed), fs::metadata(path).unwrap().len());
         Ok(text)

@@ -1,8 +1,8 @@
 //! `checksums.json`, which `reparo backup` writes: the number of rows of each table, and the size and SHA-256 of each file.
 
-use std::fs;
-use std::path::Path;
+use std::io::{ErrorKind, Read as _};
 
+use binlog_bucket::Location;
 use serde::Deserialize;
 
 use crate::error::Error;
@@ -35,14 +35,14 @@ pub(crate) struct FileChecksum {
 
 impl Checksums {
     /// Reads the file of a backup. None: the backup has none.
-    pub(crate) fn read(dir: &Path) -> Result<Option<Self>, Error> {
-        let path = dir.join(FILE_NAME);
-        let text = match fs::read(&path) {
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-            text => text.map_err(|source| Error::Read { path: path.clone(), source })?,
+    pub(crate) fn read(dir: &Location) -> Result<Option<Self>, Error> {
+        let (file, mut text) = (dir.join(FILE_NAME), Vec::new());
+        match file.open().and_then(|mut content| content.read_to_end(&mut text)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            read => read.map_err(Error::reading(&file))?,
         };
         serde_json::from_slice(&text)
             .map(Some)
-            .map_err(|error| Error::Invalid { path, why: format!("it has an unknown form: {error}") })
+            .map_err(|error| Error::invalid(&file, format!("it has an unknown form: {error}")))
     }
 }

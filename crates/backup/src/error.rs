@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use binlog_bucket::Location;
+
 /// Why a backup cannot be read.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -23,4 +25,18 @@ pub enum Error {
         #[source]
         source: std::io::Error,
     },
+    /// The URL of the backup is invalid.
+    #[error(transparent)]
+    Url(#[from] binlog_bucket::Error),
+}
+
+impl Error {
+    pub(crate) fn invalid(location: &Location, why: impl Into<String>) -> Self {
+        Error::Invalid { path: location.path().to_owned(), why: why.into() }
+    }
+
+    /// For `map_err`.
+    pub(crate) fn reading(location: &Location) -> impl Fn(std::io::Error) -> Self {
+        move |source| Error::Read { path: location.path().to_owned(), source }
+    }
 }

@@ -1,10 +1,10 @@
 //! The databases and tables of a backup, with the files that contain their rows.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use binlog_archive::{Statement, Subject};
+use binlog_bucket::Location;
 
 use crate::byte_source::check_sha256;
 use crate::checksums::Checksums;
@@ -66,7 +66,7 @@ pub struct OtherObject {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DataFile {
     /// Where it is.
-    pub path: PathBuf,
+    pub location: Location,
     /// Its size on the disk.
     pub bytes: u64,
     /// Whether it is CSV. Otherwise, it has INSERT statements.
@@ -78,7 +78,7 @@ pub struct DataFile {
 impl DataFile {
     /// The name of the file, without its directory.
     pub fn name(&self) -> String {
-        self.path.file_name().unwrap_or_default().to_string_lossy().into_owned()
+        self.location.path().file_name().unwrap_or_default().to_string_lossy().into_owned()
     }
 }
 
@@ -89,7 +89,7 @@ impl BackupFiles {
     /// If a data file belongs to an unknown table, if the files do not match `checksums.json`, or if a file cannot be
     /// read.
     pub fn read(dir: &Path) -> Result<Self, Error> {
-        let mut backup = BackupFiles::default();
+        let (dir, mut backup) = (&Location::new(dir)?, BackupFiles::default());
         let checksums = Checksums::read(dir)?;
         for definition in checksums.iter().flat_map(|checksums| &checksums.definitions) {
             check_sha256(&dir.join(&definition.name), &definition.sha256)?;
@@ -98,17 +98,14 @@ impl BackupFiles {
         let mut tables: BTreeMap<String, BackupTable> = BTreeMap::new();
         let mut data_files = Vec::new();
         let mut database_stems: Vec<(String, String)> = Vec::new();
-        // Sorting puts a database's file before the files of its tables.
-        let mut names = file_names(dir)?;
-        names.sort();
-        for name in names {
-            let path = dir.join(&name);
-            let parsed = file_name::parse(&name);
-            let parsed = parsed.map_err(|why| Error::Invalid { path: path.clone(), why: why.to_owned() })?;
+        // The order of the names puts a database's file before the files of its tables.
+        for (name, bytes) in dir.list().map_err(Error::reading(dir))?.files {
+            let location = dir.join(&name);
+            let parsed = file_name::parse(&name).map_err(|why| Error::invalid(&location, why))?;
             let Some((stem, content)) = parsed else { continue };
             match content {
                 Content::Database => {
-                    let statement = read_create(&path)?;
+                    let statement = read_create(&location)?;
                     let name = match Statement::parse(&statement).subject {
                         Subject::Database { name, .. } => name,
                         _ => file_name::decode(stem),
@@ -117,30 +114,27 @@ impl BackupFiles {
                     backup.databases.push(BackupDatabase { name, statement });
                 }
                 Content::Table => {
-                    let (database, name, statement) = read_object(&path, stem, &database_stems)?;
+                    let (database, name, statement) = read_object(&location, stem, &database_stems)?;
                     let table = BackupTable { database, name, statement, files: Vec::new(), rows: None };
                     tables.insert(stem.to_owned(), table);
                 }
                 Content::View | Content::Sequence => {
-                    let (database, name, statement) = read_object(&path, stem, &database_stems)?;
+                    let (database, name, statement) = read_object(&location, stem, &database_stems)?;
                     backup.other_objects.push(OtherObject { database, name, statement });
                 }
                 Content::SqlRows | Content::CsvRows => {
                     let is_csv = content == Content::CsvRows;
-                    data_files.push((stem.to_owned(), path, is_csv));
+                    data_files.push((stem.to_owned(), DataFile { location, bytes, is_csv, sha256: None }));
                 }
                 Content::Unsupported => backup.unsupported_files.push(name),
             }
         }
-        for (stem, path, is_csv) in data_files {
-            let bytes =
-                fs::metadata(&path).map_err(|source| Error::Read { path: path.clone(), source })?.len();
+        for (stem, file) in data_files {
             let Some(table) = table_of(&mut tables, &stem) else {
-                let why = "the backup has no CREATE TABLE for these rows. Write it again with the schemas"
-                    .to_owned();
-                return Err(Error::Invalid { path, why });
+                let why = "the backup has no CREATE TABLE for these rows. Write it again with the schemas";
+                return Err(Error::invalid(&file.location, why));
             };
-            table.files.push(DataFile { path, bytes, is_csv, sha256: None });
+            table.files.push(file);
         }
         backup.tables = tables.into_values().collect();
         // Remove the placeholder tables that dumps contain for views.
@@ -168,62 +162,43 @@ impl BackupFiles {
 
     /// Checks the names and sizes of the data files against `checksums.json`. Their SHA-256 is verified later, when
     /// they are opened.
-    fn check(&mut self, dir: &Path, checksums: Checksums) -> Result<(), Error> {
+    fn check(&mut self, dir: &Location, checksums: Checksums) -> Result<(), Error> {
         self.has_checksums = true;
-        let invalid = |path: PathBuf, why: String| Err(Error::Invalid { path, why });
         for expected in checksums.tables {
             let mut tables = self.tables.iter_mut();
             let Some(table) = tables.find(|t| t.database == expected.db && t.name == expected.table) else {
                 let why = format!("the definition of table {}.{} is missing", expected.db, expected.table);
-                return invalid(dir.to_owned(), why);
+                return Err(Error::invalid(dir, why));
             };
             table.rows = Some(expected.rows);
             for file in expected.files {
                 let Some(found) = table.files.iter_mut().find(|found| found.name() == file.name) else {
-                    return invalid(
-                        dir.join(file.name),
-                        "the file is missing, but checksums.json lists it".to_owned(),
-                    );
+                    let why = "the file is missing, but checksums.json lists it";
+                    return Err(Error::invalid(&dir.join(&file.name), why));
                 };
                 if found.bytes != file.bytes {
                     let why = format!("it has {} bytes, but {} in checksums.json", found.bytes, file.bytes);
-                    return invalid(found.path.clone(), why);
+                    return Err(Error::invalid(&found.location, why));
                 }
                 found.sha256 = Some(file.sha256);
             }
         }
         let unlisted = self.tables.iter().flat_map(|table| &table.files).find(|file| file.sha256.is_none());
         match unlisted {
-            Some(file) => invalid(file.path.clone(), "checksums.json does not list this file".to_owned()),
+            Some(file) => Err(Error::invalid(&file.location, "checksums.json does not list this file")),
             None => Ok(()),
         }
     }
 }
 
-fn file_names(dir: &Path) -> Result<Vec<String>, Error> {
-    let read_error = |source| Error::Read { path: dir.to_owned(), source };
-    let mut names = Vec::new();
-    for entry in fs::read_dir(dir).map_err(read_error)? {
-        let entry = entry.map_err(read_error)?;
-        if !entry.path().is_file() {
-            continue;
-        }
-        let name = entry.file_name().into_string();
-        names.push(
-            name.map_err(|_| Error::Invalid { path: entry.path(), why: "its name is not UTF-8".to_owned() })?,
-        );
-    }
-    Ok(names)
-}
-
 /// Reads a CREATE TABLE, VIEW or SEQUENCE. Returns the database, the name and the statement. `database_stems` pairs
 /// each known database's file name stem with its name.
 fn read_object(
-    path: &Path,
+    location: &Location,
     stem: &str,
     database_stems: &[(String, String)],
 ) -> Result<(String, String, String), Error> {
-    let statement = read_create(path)?;
+    let statement = read_create(location)?;
     // Old versions of mydumper do not escape dots in names, so pick the longest database stem that matches.
     let known = database_stems
         .iter()
@@ -234,19 +209,15 @@ fn read_object(
         .map(|(_, name)| name.clone());
     let Some(database) = known.or_else(|| Some(file_name::decode(stem.split_once('.')?.0))) else {
         let why =
-            "its name has no database. reparo reads files with the names that Dumpling gives by default"
-                .to_owned();
-        return Err(Error::Invalid { path: path.to_owned(), why });
+            "its name has no database. reparo reads files with the names that Dumpling gives by default";
+        return Err(Error::invalid(location, why));
     };
     match Statement::parse(&statement).subject {
         Subject::Tables(names) if names.len() == 1 => {
             let (_, name) = names.into_iter().next().unwrap_or_default();
             Ok((database, name, statement))
         }
-        _ => {
-            let why = "reparo does not understand its CREATE statement".to_owned();
-            Err(Error::Invalid { path: path.to_owned(), why })
-        }
+        _ => Err(Error::invalid(location, "reparo does not understand its CREATE statement")),
     }
 }
 
@@ -260,6 +231,8 @@ fn table_of<'a>(tables: &'a mut BTreeMap<String, BackupTable>, stem: &str) -> Op
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     fn write(dir: &Path, files: &[(&str, &str)]) {

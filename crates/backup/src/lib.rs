@@ -1,4 +1,5 @@
 //! Reads full backups: those of Dumpling, mydumper and `reparo backup`, and the metadata of BR. Writes nothing.
+//! A backup can be in a bucket: each path may be a URL.
 //!
 //! - [`Backup`]: the position of a backup, and how to load it. Start here.
 //! - [`BackupFiles`]: the databases and tables of a directory, with their files.

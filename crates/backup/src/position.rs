@@ -2,9 +2,10 @@
 //!
 //! A backup contains every commit at or below its TSO, so the binlogs to apply start after that TSO.
 
-use std::fs::{self, File};
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
+
+use binlog_bucket::Location;
 
 use crate::backup::{Backup, BackupKind, checked_tso};
 use crate::br;
@@ -14,6 +15,7 @@ use crate::error::Error;
 const DUMP_HEAD_BYTES: u64 = 1 << 20;
 /// The file in which Dumpling, mydumper and reparo save the position.
 pub(crate) const METADATA: &str = "metadata";
+const BR_METADATA: &str = "backupmeta";
 
 impl Backup {
     /// Reads the metadata of a backup. `path` is a directory of Dumpling, mydumper or BR, or one file: `metadata`, `backupmeta` or an SQL
@@ -22,17 +24,20 @@ impl Backup {
     /// # Errors
     /// [`Error::Invalid`] if the metadata does not contain the TSO.
     pub fn read(path: &Path) -> Result<Self, Error> {
-        let file = if path.is_dir() { find_metadata(path)? } else { path.to_owned() };
-        let backup_error = |why: String| Error::Invalid { path: file.clone(), why };
-        if file.file_name().is_some_and(|name| name == "backupmeta") {
+        let mut file = Location::new(path)?;
+        if file.is_dir().map_err(Error::reading(&file))? {
+            file = find_metadata(&file)?.ok_or_else(|| no_metadata(&file))?;
+        }
+        let backup_error = |why: String| Error::invalid(&file, why);
+        if file.path().ends_with(BR_METADATA) {
             return br::read(&file).map_err(backup_error);
         }
         let mut head = Vec::new();
-        let read = File::open(&file).and_then(|f| f.take(DUMP_HEAD_BYTES).read_to_end(&mut head));
+        let read = file.open().and_then(|f| f.take(DUMP_HEAD_BYTES).read_to_end(&mut head));
         read.map_err(|e| backup_error(e.to_string()))?;
         let mut backup = parse_dump(&String::from_utf8_lossy(&head)).map_err(backup_error)?;
-        if file.file_name().is_some_and(|name| name == METADATA) {
-            backup.kind = BackupKind::Directory(file.parent().unwrap_or(Path::new("")).to_owned());
+        if file.path().ends_with(METADATA) {
+            backup.kind = BackupKind::Directory(file.directory().full_path());
         }
         Ok(backup)
     }
@@ -43,25 +48,33 @@ impl Backup {
 /// # Errors
 /// [`Error::Invalid`] if there is none.
 pub fn find_backups(path: &Path) -> Result<Vec<PathBuf>, Error> {
-    let error = match find_metadata(path) {
-        Err(error) if path.is_dir() => error,
-        _ => return Ok(vec![path.to_owned()]),
-    };
-    let entries = fs::read_dir(path).map_err(|source| Error::Read { path: path.to_owned(), source })?;
-    let dirs = entries.filter_map(Result::ok).map(|entry| entry.path());
-    let mut backups: Vec<PathBuf> = dirs.filter(|dir| dir.is_dir() && find_metadata(dir).is_ok()).collect();
-    backups.sort();
-    if backups.is_empty() { Err(error) } else { Ok(backups) }
+    let dir = Location::new(path)?;
+    if !dir.is_dir().map_err(Error::reading(&dir))? || find_metadata(&dir)?.is_some() {
+        return Ok(vec![path.to_owned()]);
+    }
+    let mut backups = Vec::new();
+    for name in dir.list().map_err(Error::reading(&dir))?.directories {
+        let inner = dir.join(&name);
+        backups.extend(find_metadata(&inner)?.map(|_| inner.full_path()));
+    }
+    if backups.is_empty() { Err(no_metadata(&dir)) } else { Ok(backups) }
 }
 
-fn find_metadata(dir: &Path) -> Result<PathBuf, Error> {
-    let found = ["backupmeta", METADATA].into_iter().map(|name| dir.join(name)).find(|path| path.is_file());
-    found.ok_or_else(|| Error::Invalid {
-        path: dir.to_owned(),
-        why: "it has neither `metadata` (Dumpling, mydumper) nor `backupmeta` (BR). Name the directory of a full backup, or give its TSO as \
-              -after-tso"
-            .to_owned(),
-    })
+fn find_metadata(dir: &Location) -> Result<Option<Location>, Error> {
+    for file in [BR_METADATA, METADATA].map(|name| dir.join(name)) {
+        if file.is_file().map_err(Error::reading(&file))? {
+            return Ok(Some(file));
+        }
+    }
+    Ok(None)
+}
+
+fn no_metadata(dir: &Location) -> Error {
+    Error::invalid(
+        dir,
+        "it has neither `metadata` (Dumpling, mydumper) nor `backupmeta` (BR). Name the directory of a full backup, or give its TSO as \
+         -after-tso",
+    )
 }
 
 /// Reads the TSO from a dump:
@@ -100,6 +113,8 @@ fn dump_of(tool: &str, name: &str, position: Option<u64>) -> Result<Backup, Stri
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     const TSO: u64 = 420_747_102_018_863_124;

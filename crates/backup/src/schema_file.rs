@@ -1,9 +1,9 @@
 //! Reads the CREATE statements in the schema files of a backup.
 
 use std::io::Read as _;
-use std::path::Path;
 use std::sync::Arc;
 
+use binlog_bucket::Location;
 use binlog_catalog::sql::tokens;
 
 use crate::byte_source;
@@ -13,13 +13,11 @@ use crate::error::Error;
 const MAX_BYTES: u64 = 64 << 20;
 
 /// Returns the first CREATE statement of a schema file. The other statements only set up the session.
-pub(crate) fn read_create(path: &Path) -> Result<String, Error> {
+pub(crate) fn read_create(location: &Location) -> Result<String, Error> {
     let mut text = Vec::new();
-    let file = byte_source::open(path, None, Arc::default())?;
-    file.take(MAX_BYTES + 1)
-        .read_to_end(&mut text)
-        .map_err(|source| Error::Read { path: path.to_owned(), source })?;
-    let invalid = |why: &str| Error::Invalid { path: path.to_owned(), why: why.to_owned() };
+    let file = byte_source::open(location, None, Arc::default())?;
+    file.take(MAX_BYTES + 1).read_to_end(&mut text).map_err(Error::reading(location))?;
+    let invalid = |why: &str| Error::invalid(location, why);
     if text.len() as u64 > MAX_BYTES {
         return Err(invalid("it is too long for the definition of a table"));
     }

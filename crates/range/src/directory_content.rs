@@ -4,9 +4,13 @@ use std::fs;
 use std::path::Path;
 
 use binlog_archive::FileName;
+use binlog_bucket::{Listing, Location};
 use binlog_cluster::EmbeddedCluster;
 
 use crate::error::Error;
+
+/// How many folders of a bucket an error names.
+const MAX_SHOWN_FOLDERS: usize = 10;
 
 /// What a directory contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,12 +24,16 @@ pub(crate) enum DirectoryContent {
 }
 
 impl DirectoryContent {
-    /// Finds out what the directory contains.
+    /// Finds out what the directory contains. It may be a URL.
     ///
     /// # Errors
     /// [`Error::InvalidSettings`] if it has no binlogs. The message names its subdirectories that have some.
     pub(crate) fn of(dir: &Path) -> Result<Self, Error> {
         let (name, refuse) = (dir.display(), |text: String| Err(Error::InvalidSettings(text)));
+        let location = Location::new(dir).map_err(|error| Error::InvalidSettings(error.to_string()))?;
+        if location.bucket().is_some() {
+            return Self::of_bucket(&location);
+        }
         if !dir.is_dir() {
             return refuse(format!("cannot read from {name}: there is no such directory"));
         }
@@ -55,6 +63,21 @@ impl DirectoryContent {
         refuse(format!(
             "{name} has no binlogs: it is neither a pump's data directory, nor an embedded cluster, nor does it have binlog files of a drainer{hint}"
         ))
+    }
+
+    fn of_bucket(dir: &Location) -> Result<Self, Error> {
+        let Listing { files, directories } =
+            dir.list().map_err(|error| Error::InvalidSettings(error.to_string()))?;
+        if files.iter().any(|(name, _)| FileName::parse(name).is_ok()) {
+            return Ok(DirectoryContent::BinlogFiles);
+        }
+        let shown = directories[..directories.len().min(MAX_SHOWN_FOLDERS)].join(", ");
+        let reason = match (files.is_empty(), directories.is_empty()) {
+            (true, true) => "there are no objects under this prefix".to_owned(),
+            (false, true) => "none of its objects is a binlog file".to_owned(),
+            (_, false) => format!("name one of its folders, such as {shown}"),
+        };
+        Err(Error::InvalidSettings(format!("{} has no binlogs: {reason}", dir.path().display())))
     }
 
     fn recognize(dir: &Path) -> Option<Self> {

@@ -28,7 +28,7 @@ pub struct NamedSources {
 }
 
 impl NamedSources {
-    /// Reads the values: `pd://HOST:PORT`, `tikv://HOST:PORT`, `HOST:PORT` or a directory.
+    /// Reads the values: `pd://HOST:PORT`, `tikv://HOST:PORT`, `HOST:PORT`, a directory or `s3://BUCKET/PREFIX`.
     ///
     /// # Errors
     /// [`Error::InvalidSettings`] for another URL, and for a directory without binlogs.
@@ -51,9 +51,10 @@ impl NamedSources {
                     ));
                 }
                 None => match value.split_once("://") {
+                    Some(("s3", _)) => sources.add_directory(value.into())?,
                     Some((scheme, _)) => {
                         return refuse(format!(
-                            "-from {shown}: {scheme}:// is not known. Use pd://HOST:PORT or a directory"
+                            "-from {shown}: {scheme}:// is not known. Use pd://HOST:PORT, s3://BUCKET/PREFIX or a directory"
                         ));
                     }
                     None if is_address(value) && !Path::new(value).exists() => {
@@ -118,7 +119,8 @@ mod tests {
         for (values, reason) in [
             (&["pd://a"][..], "pd://HOST:PORT"),
             (&["tikv://a:1", &path("pump")], "cannot be combined"),
-            (&["s3://x/y"], "s3:// is not known"),
+            (&["gcs://x/y"], "gcs:// is not known"),
+            (&["s3://x/y?access-key=1"], "credentials in a URL"),
             (&["/missing"], "no such directory"),
             (&["pd://a:1", &path("cluster")], "more than one cluster"),
         ] {

@@ -67,7 +67,7 @@ pub enum Source {
     Tikv,
     /// Binlog files of the original drainer.
     Files {
-        /// The directory that holds them.
+        /// The directory that holds them, or its URL.
         dir: PathBuf,
         /// The time zone of the drainer's host, in which TIMESTAMPs are written. None: do not convert them.
         time_zone: Option<TimeZone>,

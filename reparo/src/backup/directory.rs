@@ -1,43 +1,84 @@
 //! The directory of a backup. Until the backup is complete, its name ends with `.incomplete`.
+//!
+//! A bucket cannot rename. There, `metadata` shows that a backup is complete: it is written last.
 
 use std::fs::{self, DirBuilder, File};
-use std::io;
+use std::io::{self, Write as _};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
+use binlog_bucket::{Bucket, Listing, Location, WriterLock};
 use binlog_catalog::TableRef;
+use binlog_cli::hostname;
 use binlog_sink::SnapshotReader;
 use binlog_types::{CommitTs, Ts, utc};
 use serde_json::json;
 
-use super::table_files::{BackedUpTable, FileChecksum, file_name};
+use super::table_files::{BackedUpTable, FileChecksum, blocking, file_name};
 use crate::error::Error;
 
 /// A marker file: the directory is an incomplete backup, which reparo may delete. A running backup holds a lock on this
 /// file.
 const MARKER: &str = "reparo-backup-is-incomplete";
+const METADATA: &str = "metadata";
 const SCHEMA_HEADER: &str = "/*!40014 SET FOREIGN_KEY_CHECKS=0*/;\n/*!40101 SET NAMES utf8mb4*/;\n";
 
 pub(super) struct BackupDirectory {
-    final_path: PathBuf,
-    path: PathBuf,
+    location: Location,
     /// The files with the definitions of databases, tables and views.
     definitions: Vec<FileChecksum>,
-    _lock: File,
+    claim: Claim,
 }
 
-fn output_error(path: &Path) -> impl Fn(io::Error) -> Error {
-    move |source| Error::Output { path: path.display().to_string(), source }
+/// Keeps a second backup away.
+enum Claim {
+    Local { final_path: PathBuf, _lock: File },
+    Bucket { bucket: Bucket, lock: WriterLock },
+}
+
+fn output_error<E: Into<io::Error>>(path: &Path) -> impl Fn(E) -> Error {
+    move |source| Error::Output { path: path.display().to_string(), source: source.into() }
+}
+
+/// Returns the objects that an interrupted backup has left, without its marker. Fails if the prefix has other ones.
+fn leftovers(location: &Location) -> Result<Vec<String>, Error> {
+    let Listing { files, directories } = location.list().map_err(output_error(location.path()))?;
+    let has = |wanted: &str| files.iter().any(|(name, _)| name == wanted);
+    if !directories.is_empty() || has(METADATA) || !(files.is_empty() || has(MARKER)) {
+        return Err(Error::BackupExists { path: location.path().to_owned() });
+    }
+    Ok(files.into_iter().map(|(name, _)| name).filter(|name| name != MARKER).collect())
 }
 
 impl BackupDirectory {
-    /// Fails if `path` already exists.
-    pub(super) fn check_name(path: &Path) -> Result<(), Error> {
-        if path.exists() { Err(Error::BackupExists { path: path.to_owned() }) } else { Ok(()) }
+    /// Fails if the directory already exists.
+    pub(super) fn check_name(location: &Location) -> Result<(), Error> {
+        match location.path() {
+            _ if location.bucket().is_some() => leftovers(location).map(drop),
+            path if path.exists() => Err(Error::BackupExists { path: path.to_owned() }),
+            _ => Ok(()),
+        }
     }
 
-    /// Creates the `.incomplete` directory. First deletes any leftover from an interrupted backup.
-    pub(super) fn create(final_path: &Path) -> Result<Self, Error> {
+    /// Creates the incomplete directory. First deletes any leftover from an interrupted backup.
+    pub(super) fn create(location: &Location) -> Result<Self, Error> {
+        match location.bucket() {
+            Some(bucket) => blocking(|| Self::create_in_bucket(location, bucket)),
+            None => Self::create_local(location.path()),
+        }
+    }
+
+    fn create_in_bucket(location: &Location, bucket: Bucket) -> Result<Self, Error> {
+        let (path, host) = (location.path(), hostname().unwrap_or_default());
+        let owner = format!("reparo backup, process {} on {host}", std::process::id());
+        let lock = bucket.lock(&owner).map_err(output_error(path))?;
+        leftovers(location)?.iter().try_for_each(|name| bucket.delete(name)).map_err(output_error(path))?;
+        bucket.create(MARKER, b"").map_err(output_error(path))?;
+        let claim = Claim::Bucket { bucket, lock };
+        Ok(BackupDirectory { location: location.clone(), definitions: Vec::new(), claim })
+    }
+
+    fn create_local(final_path: &Path) -> Result<Self, Error> {
         let path = final_path.with_added_extension("incomplete");
         let marker = path.join(MARKER);
         if path.exists() {
@@ -49,16 +90,22 @@ impl BackupDirectory {
         DirBuilder::new().recursive(true).mode(0o700).create(&path).map_err(output_error(&path))?;
         let lock = File::create_new(&marker).map_err(output_error(&marker))?;
         lock.try_lock().map_err(|_| Error::BackupRunning { path: path.clone() })?;
-        Ok(BackupDirectory { final_path: final_path.to_owned(), path, definitions: Vec::new(), _lock: lock })
+        let claim = Claim::Local { final_path: final_path.to_owned(), _lock: lock };
+        Ok(BackupDirectory { location: Location::local(path), definitions: Vec::new(), claim })
     }
 
-    pub(super) fn path(&self) -> &Path {
-        &self.path
+    pub(super) fn location(&self) -> &Location {
+        &self.location
     }
 
     fn write(&self, name: &str, text: &str) -> Result<(), Error> {
-        let path = self.path.join(name);
-        fs::write(&path, text).and_then(|()| File::open(&path)?.sync_all()).map_err(output_error(&path))
+        let location = self.location.join(name);
+        let write = || {
+            let mut file = location.create()?;
+            file.write_all(text.as_bytes())?;
+            file.finish()
+        };
+        blocking(write).map_err(output_error(location.path()))
     }
 
     fn write_definition(&mut self, name: String, statement: &str) -> Result<(), Error> {
@@ -131,15 +178,25 @@ impl BackupDirectory {
             position.unwrap_or_default(),
             time(finished_millis)
         );
-        self.write("metadata", &metadata)?;
-        let marker = self.path.join(MARKER);
+        let path = self.location.path();
+        let final_path = match &self.claim {
+            Claim::Local { final_path, .. } => final_path,
+            Claim::Bucket { bucket, lock } => {
+                // After a long outage, another backup may have taken the prefix, and deleted our files.
+                lock.check().map_err(output_error(path))?;
+                self.write(METADATA, &metadata)?;
+                return bucket.delete(MARKER).map_err(output_error(path));
+            }
+        };
+        self.write(METADATA, &metadata)?;
+        let marker = path.join(MARKER);
         fs::remove_file(&marker).map_err(output_error(&marker))?;
         let sync = |path: &Path| File::open(path)?.sync_all();
-        let parent = self.final_path.parent().filter(|parent| !parent.as_os_str().is_empty());
-        sync(&self.path)
-            .and_then(|()| fs::rename(&self.path, &self.final_path))
+        let parent = final_path.parent().filter(|parent| !parent.as_os_str().is_empty());
+        sync(path)
+            .and_then(|()| fs::rename(path, final_path))
             .and_then(|()| sync(parent.unwrap_or(Path::new("."))))
-            .map_err(output_error(&self.final_path))
+            .map_err(output_error(final_path))
     }
 }
 
@@ -151,21 +208,42 @@ mod tests {
     fn an_incomplete_backup_is_replaced_and_a_running_one_is_not() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("backup");
-        let running = BackupDirectory::create(&path).unwrap();
+        let location = Location::local(&path);
+        let running = BackupDirectory::create(&location).unwrap();
         running.write("metadata", "x").unwrap();
-        assert!(matches!(BackupDirectory::create(&path), Err(Error::BackupRunning { .. })));
+        assert!(matches!(BackupDirectory::create(&location), Err(Error::BackupRunning { .. })));
         drop(running);
         assert!(!path.exists());
-        let next = BackupDirectory::create(&path).unwrap();
-        assert!(!next.path().join("metadata").exists());
+        let next = BackupDirectory::create(&location).unwrap();
+        assert!(!next.location().path().join("metadata").exists());
         next.finish(&[], Some(CommitTs::new(470640824479907845)), 0, 0).unwrap();
-        assert!(matches!(BackupDirectory::check_name(&path), Err(Error::BackupExists { .. })));
+        assert!(matches!(BackupDirectory::check_name(&location), Err(Error::BackupExists { .. })));
         let backup = binlog_range::Backup::read(&path).unwrap();
         assert_eq!(backup.tso.raw(), 470640824479907845);
         // A directory of somebody else is not deleted.
         let other = folder.path().join("other");
         fs::create_dir(other.with_added_extension("incomplete")).unwrap();
-        assert!(matches!(BackupDirectory::create(&other), Err(Error::BackupExists { .. })));
+        assert!(matches!(BackupDirectory::create(&Location::local(other)), Err(Error::BackupExists { .. })));
+    }
+
+    #[test]
+    fn in_a_bucket_only_an_incomplete_backup_is_replaced() {
+        let store = binlog_testkit::S3Server::start();
+        let location = |prefix| Location::new(store.url(prefix).as_ref()).unwrap();
+        let (backup, other) = (location("backups/monday"), location("other"));
+        BackupDirectory::create(&backup).unwrap().write("d.a%2Eb-schema.sql", "x").unwrap();
+        assert!(binlog_range::Backup::read(&backup.full_path()).is_err());
+        let next = BackupDirectory::create(&backup).unwrap();
+        next.finish(&[], Some(CommitTs::new(470640824479907845)), 0, 0).unwrap();
+        let names: Vec<String> = backup.list().unwrap().files.into_iter().map(|(name, _)| name).collect();
+        assert_eq!(names, ["checksums.json", "metadata"]);
+        let found = binlog_backup::find_backups(&location("backups").full_path()).unwrap();
+        assert_eq!(found, [backup.full_path()]);
+        other.bucket().unwrap().create("notes.txt", b"x").unwrap();
+        for taken in [backup, other] {
+            assert!(matches!(BackupDirectory::check_name(&taken), Err(Error::BackupExists { .. })));
+            assert!(matches!(BackupDirectory::create(&taken), Err(Error::BackupExists { .. })));
+        }
     }
 
     #[test]

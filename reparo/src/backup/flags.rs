@@ -1,5 +1,6 @@
 //! Reads the flags of `reparo backup`.
 
+use binlog_bucket::Location;
 use serde::Deserialize;
 use toml::Value;
 
@@ -42,7 +43,7 @@ pub(crate) fn settings(
             "" => "all databases".to_owned(),
             selected => selected.to_owned(),
         },
-        directory: destination.dest_path.clone(),
+        directory: Location::new(&destination.dest_path).map_err(|error| Error::Config(error.to_string()))?,
         dry_run: flags.dry_run,
         connections,
     })

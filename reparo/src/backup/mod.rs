@@ -11,11 +11,12 @@ mod table_files;
 use std::collections::VecDeque;
 use std::fmt;
 use std::future::Future;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use binlog_bucket::Location;
 use binlog_catalog::TableRef;
 use binlog_range::RangeSettings;
 use binlog_sink::{MySqlDestination, SnapshotReader};
@@ -26,6 +27,7 @@ use tokio::time::Instant;
 use directory::BackupDirectory;
 use table_files::{BackedUpTable, TableFiles};
 
+use crate::advice::quoted;
 use crate::error::Error;
 use crate::kept_versions::KeptVersions;
 
@@ -42,7 +44,7 @@ pub struct BackupSettings {
     /// Describes the selected tables, for errors.
     pub tables_text: String,
     /// The new directory.
-    pub directory: PathBuf,
+    pub directory: Location,
     /// Only show what would be written.
     pub dry_run: bool,
     /// Connections that read in parallel.
@@ -113,7 +115,7 @@ async fn write_backup(settings: &BackupSettings, clock: &ClockHandle) -> Result<
         return Err(Error::NoSuchTable { tables: settings.tables_text.clone() });
     }
     let mut report = BackupReport {
-        directory: settings.directory.clone(),
+        directory: settings.directory.full_path(),
         position,
         tables: tables.len() as u64,
         ..BackupReport::default()
@@ -128,7 +130,7 @@ async fn write_backup(settings: &BackupSettings, clock: &ClockHandle) -> Result<
         return Ok(report);
     }
     let mut directory = BackupDirectory::create(&settings.directory)?;
-    let path = directory.path().to_owned();
+    let path = directory.location().path().to_owned();
     let written = write_files(settings, &mut directory, reader, tables, expected_rows).await;
     let finished = written.and_then(|tables| {
         directory.finish(&tables, position, started_millis, clock.unix_millis())?;
@@ -167,7 +169,7 @@ async fn write_files(
     // Start with the largest tables, so that all connections stay busy until the end.
     tables.sort_by_key(|(bytes, _)| std::cmp::Reverse(*bytes));
     let queue = Arc::new(TableQueue {
-        directory: directory.path().to_owned(),
+        directory: directory.location().clone(),
         tables: Mutex::new(tables.into_iter().map(|(_, table)| table).collect()),
         rows: AtomicU64::new(0),
     });
@@ -194,7 +196,7 @@ async fn write_files(
 
 /// The tables that no connection has read yet.
 struct TableQueue {
-    directory: PathBuf,
+    directory: Location,
     tables: Mutex<VecDeque<TableRef>>,
     /// The number of rows written so far.
     rows: AtomicU64,
@@ -254,7 +256,7 @@ async fn read_table(
     table: &TableRef,
 ) -> Result<BackedUpTable, Error> {
     let mut rows = reader.rows(table);
-    let mut files = TableFiles::new(Path::new(&queue.directory), table, rows.columns());
+    let mut files = TableFiles::new(&queue.directory, table, rows.columns());
     while let Some(row) = rows.next_texts().await.map_err(Error::live_database)? {
         files.write_row(&row)?;
         queue.rows.fetch_add(1, Ordering::Relaxed);
@@ -282,8 +284,9 @@ impl fmt::Display for BackupReport {
         match self.position {
             Some(position) => write!(
                 f,
-                "binlogs continue after {position} ({}): reparo restore -full-backup {directory} …",
-                local_time(position.ts())
+                "binlogs continue after {position} ({}): reparo restore -full-backup {} …",
+                local_time(position.ts()),
+                quoted(&directory.to_string())
             ),
             None => write!(f, "the server is not TiDB, so the backup does not say where binlogs continue"),
         }

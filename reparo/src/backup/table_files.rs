@@ -1,12 +1,12 @@
 //! Writes the rows of a table as SQL, into compressed files.
 
-use std::fs::File;
 use std::io::{self, Write as _};
-use std::path::{Path, PathBuf};
 
+use binlog_bucket::{Location, NewFile};
 use binlog_catalog::{Column, TableRef, tp};
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
+use tokio::runtime::{Handle, RuntimeFlavor};
 
 use crate::error::Error;
 
@@ -43,7 +43,7 @@ impl FileChecksum {
 
 /// Writes the files of one table.
 pub(super) struct TableFiles {
-    directory: PathBuf,
+    directory: Location,
     columns: Vec<Column>,
     /// The start of each statement.
     insert: String,
@@ -56,7 +56,7 @@ pub(super) struct TableFiles {
 
 struct OpenFile {
     name: String,
-    file: File,
+    file: NewFile,
     digest: Sha256,
     bytes: u64,
     text_bytes: usize,
@@ -64,7 +64,7 @@ struct OpenFile {
 
 impl TableFiles {
     /// `columns` lists the offsets of the table columns that the rows contain.
-    pub(super) fn new(directory: &Path, table: &TableRef, columns: &[usize]) -> Self {
+    pub(super) fn new(directory: &Location, table: &TableRef, columns: &[usize]) -> Self {
         let definition = &table.table;
         let columns: Vec<Column> =
             columns.iter().filter_map(|offset| definition.columns.get(*offset)).cloned().collect();
@@ -75,7 +75,7 @@ impl TableFiles {
             insert.push_str(&format!(" ({})", names.join(",")));
         }
         TableFiles {
-            directory: directory.to_owned(),
+            directory: directory.clone(),
             columns,
             insert: insert + " VALUES\n",
             text: Vec::new(),
@@ -116,24 +116,24 @@ impl TableFiles {
             file_name(&self.table.table),
             self.table.files.len()
         );
-        let path = self.directory.join(&name);
-        let output_error = |source| Error::Output { path: path.display().to_string(), source };
+        let location = self.directory.join(&name);
+        let output_error = |source| Error::Output { path: location.path().display().to_string(), source };
         let open_file = match &mut self.open_file {
             Some(open_file) => open_file,
             None => {
                 self.text.splice(0..0, HEADER.bytes());
-                let file = File::create_new(&path).map_err(output_error)?;
+                let file = location.create().map_err(output_error)?;
                 self.open_file.insert(OpenFile { name, file, digest: Sha256::new(), bytes: 0, text_bytes: 0 })
             }
         };
-        open_file.write(&self.text).map_err(output_error)?;
+        blocking(|| open_file.write(&self.text)).map_err(output_error)?;
         self.text.clear();
         if open_file.text_bytes >= FILE_BYTES { self.end_file() } else { Ok(()) }
     }
 
     fn end_file(&mut self) -> Result<(), Error> {
         let Some(OpenFile { name, file, digest, bytes, .. }) = self.open_file.take() else { return Ok(()) };
-        file.sync_all().map_err(|source| Error::Output { path: name.clone(), source })?;
+        blocking(|| file.finish()).map_err(|source| Error::Output { path: name.clone(), source })?;
         self.table.files.push(FileChecksum { name, bytes, sha256: format!("{:x}", digest.finalize()) });
         Ok(())
     }
@@ -157,6 +157,14 @@ impl OpenFile {
         self.bytes += frame.len() as u64;
         self.text_bytes += text.len();
         Ok(())
+    }
+}
+
+/// Runs a call that may wait for a bucket. Meanwhile, other tasks and signals continue on other threads.
+pub(super) fn blocking<T>(call: impl FnOnce() -> T) -> T {
+    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
+        Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(call),
+        _ => call(),
     }
 }
 

@@ -1,7 +1,6 @@
 //! The command with which BR restores a backup.
 
-use std::path::Path;
-
+use binlog_bucket::Location;
 use binlog_range::RequiredNames;
 use binlog_sink::Session;
 
@@ -9,7 +8,11 @@ use crate::advice::quoted;
 
 /// Returns the `br restore` command for the backup in `dir`. `selected` holds the databases and tables that the user
 /// named.
-pub(super) async fn restore_command(dir: &Path, selected: &RequiredNames, session: &mut Session) -> String {
+pub(super) async fn restore_command(
+    dir: &Location,
+    selected: &RequiredNames,
+    session: &mut Session,
+) -> String {
     let sql = "SELECT INSTANCE FROM information_schema.CLUSTER_INFO WHERE TYPE = 'pd'";
     let hosts = match session.fetch_texts(sql).await {
         Ok(rows) => rows.into_iter().filter_map(|row| row.into_iter().next().flatten()).collect(),
@@ -21,10 +24,15 @@ pub(super) async fn restore_command(dir: &Path, selected: &RequiredNames, sessio
     command(dir, selected, &hosts)
 }
 
-fn command(dir: &Path, selected: &RequiredNames, hosts: &[String]) -> String {
+fn command(dir: &Location, selected: &RequiredNames, hosts: &[String]) -> String {
     let pd = if hosts.is_empty() { "PD_HOST:2379".to_owned() } else { hosts.join(",") };
-    let dir = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
-    let storage = quoted(&format!("local://{}", dir.display()));
+    let storage = quoted(&match dir.bucket() {
+        Some(bucket) => bucket.url().to_string(),
+        None => {
+            let path = std::path::absolute(dir.path()).unwrap_or_else(|_| dir.path().to_owned());
+            format!("local://{}", path.display())
+        }
+    });
     let mut command = format!("br restore full --pd {pd} --storage {storage}");
     let databases = selected.databases.iter().map(|database| format!("{database}.*"));
     for pattern in databases.chain(selected.tables.iter().cloned()) {
@@ -41,12 +49,12 @@ mod tests {
     fn the_command_names_what_is_selected() {
         let none = RequiredNames::default();
         assert_eq!(
-            command(Path::new("/b/it's"), &none, &[]),
+            command(&Location::local("/b/it's"), &none, &[]),
             "br restore full --pd PD_HOST:2379 --storage 'local:///b/it'\\''s'"
         );
         let some = RequiredNames { databases: vec!["shop".to_owned()], tables: vec!["crm.o*".to_owned()] };
         assert_eq!(
-            command(Path::new("/b"), &some, &["a:1".to_owned(), "b:2".to_owned()]),
+            command(&Location::local("/b"), &some, &["a:1".to_owned(), "b:2".to_owned()]),
             "br restore full --pd a:1,b:2 --storage local:///b --filter 'shop.*' --filter 'crm.o*'"
         );
     }

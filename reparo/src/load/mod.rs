@@ -267,7 +267,7 @@ async fn check_rows(plan: &LoadPlan, backup: &SelectedBackup, table: &mut LoadTa
     let mut rows_read: BTreeMap<usize, u64> = BTreeMap::new();
     for (file, (table_index, data_file)) in backup.data_files().into_iter().enumerate() {
         let Some(rows) = parts.files.get(&file) else {
-            let why = format!("{} was not read to its end", data_file.path.display());
+            let why = format!("{} was not read to its end", data_file.location.path().display());
             return Err(Error::WrongRowCount { why });
         };
         *rows_read.entry(table_index).or_default() += rows;

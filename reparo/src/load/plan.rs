@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use binlog_backup::{Backup, BackupKind};
+use binlog_bucket::Location;
 use binlog_sink::{Destination, Session};
 use binlog_types::ByteSize;
 
@@ -147,7 +148,6 @@ impl LoadPlan {
 
 /// Returns the error for a backup that only BR can load.
 async fn how_to_load(path: &Path, settings: &RestoreSettings, session: &mut Session) -> Error {
-    let dir = if path.is_dir() { path } else { path.parent().unwrap_or(path) };
     if !session.is_tidb() {
         let why = "BR restores only into TiDB, and the destination is another server".to_owned();
         return Error::CannotLoad { why };
@@ -156,5 +156,10 @@ async fn how_to_load(path: &Path, settings: &RestoreSettings, session: &mut Sess
         let why = "BR cannot rename databases. Restore into another cluster, without -rename".to_owned();
         return Error::CannotLoad { why };
     }
-    Error::NeedsBr { command: br::restore_command(dir, &settings.range.required_names, session).await }
+    let dir = match Location::new(path) {
+        Ok(file) if file.path().ends_with("backupmeta") => file.directory(),
+        Ok(dir) => dir,
+        Err(error) => return Error::Backup(error.into()),
+    };
+    Error::NeedsBr { command: br::restore_command(&dir, &settings.range.required_names, session).await }
 }

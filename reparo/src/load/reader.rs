@@ -75,7 +75,7 @@ impl FilesToRead {
         {
             return Err(Error::Config(format!(
                 "{}: its times are in the zone {found}, but those of other files in {expected}",
-                data_file.path.display()
+                data_file.location.path().display()
             )));
         }
         let no_batches = BTreeMap::new();
