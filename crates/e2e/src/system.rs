@@ -181,16 +181,34 @@ impl System {
         self.start_drainer_to("file", &format!("dir = \"{}\"", dir.display()))
     }
 
+    /// Starts a drainer that writes binlog files to a bucket. `more` has further lines for `[syncer.to]`.
+    ///
+    /// # Errors
+    /// When it does not start.
+    pub fn start_drainer_to_bucket(&mut self, url: &str, more: &str) -> anyhow::Result<()> {
+        self.start_drainer_to("file", &format!("dir = \"{url}\"\n{more}"))
+    }
+
+    /// The process of the drainer.
+    ///
+    /// # Panics
+    /// If none was started.
+    pub fn drainer(&mut self) -> &mut Process {
+        self.drainer.as_mut().expect("a drainer runs")
+    }
+
+    /// The checkpoint of the drainer that writes binlog files.
+    pub fn savepoint(&self) -> Option<u64> {
+        read_savepoint(self.folder.path())
+    }
+
     /// Waits until the savepoint of that drainer is at or above `commit_ts`.
     ///
     /// # Errors
     /// When it does not get there within `limit`, or the drainer ends.
     pub fn wait_for_savepoint(&mut self, commit_ts: u64, limit: Duration) -> anyhow::Result<()> {
-        let path = self.folder.path().join("drainer-file/savepoint");
-        self.wait_until(commit_ts, limit, || {
-            let text = fs::read_to_string(&path).ok()?;
-            text.lines().find_map(|line| line.strip_prefix("commitTS = ")?.parse().ok())
-        })
+        let folder = self.folder.path().to_owned();
+        self.wait_until(commit_ts, limit, || read_savepoint(&folder))
     }
 
     fn start_drainer_to(&mut self, kind: &str, to: &str) -> anyhow::Result<()> {
@@ -307,4 +325,9 @@ pub fn checkpoint(target: &SqlServer) -> Option<u64> {
 pub fn commit_ts_of(text: &str) -> Option<u64> {
     let digits = text.split_once("\"commitTS\":")?.1;
     digits.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()
+}
+
+fn read_savepoint(folder: &Path) -> Option<u64> {
+    let text = fs::read_to_string(folder.join("drainer-file/savepoint")).ok()?;
+    text.lines().find_map(|line| line.strip_prefix("commitTS = ")?.parse().ok())
 }

@@ -5,10 +5,12 @@ use std::path::Path;
 use std::process::Command;
 
 use binlog_e2e::program;
-use binlog_testkit::{Comparison, Mariadb, SqlServer, assert_same, fixtures, tidb_with_snapshots, unzstd};
+use binlog_testkit::{
+    Comparison, Mariadb, S3Fault, S3Server, SqlServer, assert_same, fixtures, tidb_with_snapshots, unzstd,
+};
 use binlog_types::Ts;
 
-use crate::support::{dump, output_of, schemas};
+use crate::support::{clear, dump, output_of, schemas};
 use crate::table_copy::{live_server, point, replayed, selected};
 
 /// Loads the files as a user would: definitions first, then rows.
@@ -73,6 +75,19 @@ async fn a_backup_and_the_binlogs_after_it_restore_any_moment() {
     let mut restore = Command::new(program("reparo"));
     restore.args(["restore", "-from", &source, &after, &before, &into, "-db=bank,churn"]);
     output_of(restore.output().unwrap()).unwrap();
+    assert_same(&expected("t012"), &server.dump(&databases).unwrap(), &Comparison::exact());
+
+    // The same through a bucket whose requests fail now and then.
+    let (store, selection) = (S3Server::start(), "-db=bank,churn");
+    store.set_fault(S3Fault::FailEvery(7));
+    let reparo =
+        |args: &[&str]| output_of(Command::new(program("reparo")).args(args).output().unwrap()).unwrap();
+    let url = store.url("backups/monday");
+    reparo(&["backup", "-live", &format!("mysql://reader@127.0.0.1:{port}"), "-out", &url, selection]);
+    let (window, _) = reparo(&["window", "-from", &source, "-full-backup", &store.url("backups")]);
+    assert!(window.contains(&url), "{window}");
+    clear(&server, &["bank", "churn", "tidb_binlog_reparo"].map(String::from));
+    reparo(&["restore", "-from", &source, "-full-backup", &url, &before, &into, selection]);
     assert_same(&expected("t012"), &server.dump(&databases).unwrap(), &Comparison::exact());
 }
 

@@ -40,14 +40,26 @@ fn records(dir: &Path) -> Vec<Binlog> {
     found
 }
 
+pub(crate) fn assert_each_event_once(dir: &Path) {
+    for pair in records(dir).windows(2) {
+        let has_ddl = pair.iter().any(|binlog| binlog.ddl_query.is_some());
+        assert!(pair[0].commit_ts < pair[1].commit_ts || has_ddl && pair[0] != pair[1], "{pair:?}");
+    }
+}
+
 async fn assert_written_as_by_the_original(fixture: &str, pumps: usize) {
     let mut system = System::start(fixture, pumps).unwrap();
     Replayer::fixture(fixture, &system.hosts()).unwrap().run_all(Some(&system.cluster)).await.unwrap();
-    let (ours, theirs) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let ours = tempfile::tempdir().unwrap();
     system.start_drainer_to_files(ours.path()).unwrap();
     system.wait_for_savepoint(last_commit_ts(fixture), LIMIT).unwrap();
+    assert_has_records_of_the_original(fixture, ours.path());
+}
+
+pub(crate) fn assert_has_records_of_the_original(fixture: &str, dir: &Path) {
+    let theirs = tempfile::tempdir().unwrap();
     fixtures::unpack_drainer_files(fixture, theirs.path()).unwrap();
-    let (ours, theirs) = (records(ours.path()), records(theirs.path()));
+    let (ours, theirs) = (records(dir), records(theirs.path()));
     assert_eq!(ours.len(), theirs.len(), "{fixture}");
     for (ours, theirs) in ours.iter().zip(&theirs) {
         assert_eq!(ours, theirs, "{fixture}");
@@ -74,10 +86,7 @@ async fn files_of_a_drainer_that_is_killed_again_and_again_restore_the_source() 
     system.start_drainer_to_files(files.path()).unwrap();
     system.cluster.play_until(Ts::MAX);
     system.wait_for_savepoint(end.raw(), LIMIT).unwrap();
-    for pair in records(files.path()).windows(2) {
-        let has_ddl = pair.iter().any(|binlog| binlog.ddl_query.is_some());
-        assert!(pair[0].commit_ts < pair[1].commit_ts || has_ddl && pair[0] != pair[1], "{pair:?}");
-    }
+    assert_each_event_once(files.path());
 
     let server = Mariadb::start().unwrap();
     Reparo::into(&server).run(None, &[&format!("-data-dir={}", files.path().display())]).unwrap();

@@ -18,6 +18,7 @@ mod file_output;
 mod full_backup;
 mod large_transactions;
 mod live_database;
+mod object_storage;
 mod original_pumps;
 mod output_formats;
 mod prove;
