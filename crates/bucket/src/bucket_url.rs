@@ -169,7 +169,7 @@ mod tests {
         for (text, reason) in [
             ("gcs://b/x?token=hush", "write s3://BUCKET/PREFIX"),
             ("s3:///x", "write s3://BUCKET/PREFIX"),
-            ("s3://b/x/../y", "illegal path segment"),
+            ("s3://b/x/../y", "illegal character sequence"),
             ("s3://id:hush@b/x", "AWS_ACCESS_KEY_ID"),
             ("s3://id:hush/hush@b/x", "AWS_ACCESS_KEY_ID"),
             ("s3://b/x?secret_access_key=hush", "AWS_ACCESS_KEY_ID"),
