@@ -6,7 +6,7 @@ use std::sync::Arc;
 use binlog_bucket::{Bucket, BucketUrl};
 use binlog_index::IndexDirectory;
 use binlog_storage::{Origin, Store};
-use binlog_types::{KnownPumps, NodeId, StoreUuid};
+use binlog_types::{KnownPumps, StoreUuid};
 
 use crate::cache::Cache;
 use crate::catalog::Catalog;
@@ -58,11 +58,6 @@ impl Archive {
     /// The store that the archive comes from.
     pub fn uuid(&self) -> StoreUuid {
         self.uuid
-    }
-
-    /// The name that its pump had last.
-    pub fn node_id(&self) -> &NodeId {
-        &self.catalog.manifest.node_id
     }
 
     /// Whether its pump went offline, and has uploaded everything.

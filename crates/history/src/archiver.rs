@@ -22,7 +22,7 @@ const MAX_INDEX_UPLOADS: usize = 20;
 /// What the archive should have next.
 #[derive(Clone, Copy, Debug)]
 pub struct Upload {
-    /// The records at or below this commit_ts expire, unless the store still has them.
+    /// The segments that end at or below this commit_ts expire, unless the store still has their records.
     pub expires_through: CommitTs,
     /// Where the segment ends at the latest. At most the watermark.
     pub through: CommitTs,
@@ -87,7 +87,7 @@ impl Archiver {
     pub fn upload(&mut self, upload: Upload) -> Result<CommitTs, Error> {
         self.lock.check()?;
         let store = self.history.store().clone();
-        let Range { after, through: old_end } = self.manifest.range;
+        let old_end = self.manifest.range.through;
         let safe_point = store.safe_point();
         let mut range =
             Range { after: old_end.max(safe_point), through: upload.through.min(store.watermark()) };
@@ -110,7 +110,10 @@ impl Archiver {
         let mut manifest = Manifest {
             number: self.manifest.number + 1,
             node_id: store.node_id(),
-            range: Range { after: after.max(upload.expires_through.min(safe_point)), through: range.through },
+            range: Range {
+                after: self.start_after_expiry(upload.expires_through.min(safe_point)),
+                through: range.through,
+            },
             begins_after: self.history.begins_after()?,
             is_final: upload.is_final && range.through >= upload.through,
             peers: peers.iter().map(|(pump, seen)| (pump.clone(), seen)).collect(),
@@ -143,6 +146,15 @@ impl Archiver {
         }
         self.show_to_readers();
         Ok(())
+    }
+
+    /// Only whole segments expire. So the archive begins at 0 for as long as it has everything.
+    fn start_after_expiry(&self, limit: CommitTs) -> CommitTs {
+        let segments = self.objects.iter().map(|object| object.name).filter(|name| name.kind.is_segment());
+        segments
+            .map(|name| name.through)
+            .filter(|end| *end <= limit)
+            .fold(self.manifest.range.after, CommitTs::max)
     }
 
     fn show_to_readers(&self) {

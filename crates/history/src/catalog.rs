@@ -46,9 +46,7 @@ impl Catalog {
         let (range, mut segments, mut holes) = (manifest.range, Vec::new(), Vec::new());
         let mut position = range.after;
         // A crash between a segment and its manifest leaves segments that overlap. All have the right records.
-        for object in
-            objects.iter().filter(|object| matches!(object.name.kind, Kind::Records | Kind::NoRecords))
-        {
+        for object in objects.iter().filter(|object| object.name.kind.is_segment()) {
             let covered = object.name.range();
             if covered.through > position && covered.after < range.through {
                 holes.push(Range { after: position, through: covered.after });

@@ -19,15 +19,15 @@ pub(crate) fn day(ts: CommitTs) -> u64 {
 /// The last manifest and schema history of each day stay. If later ones are lost, the archive can be read up to that day.
 pub(crate) fn obsolete_objects(catalog: &Catalog) -> Vec<Name> {
     let range = catalog.manifest.range;
-    let has_expired = |name: &Name| name.through <= range.after;
     let names = |kind| catalog.of_kind(kind).map(|object| object.name);
     let ranges = [Kind::Records, Kind::NoRecords, Kind::Index].into_iter().flat_map(names);
-    let mut obsolete: Vec<Name> = ranges.filter(has_expired).collect();
+    let mut obsolete: Vec<Name> = ranges.filter(|name| name.through <= range.after).collect();
     for kind in [Kind::Manifest, Kind::Schema] {
         for (name, next) in names(kind).zip(names(kind).skip(1)) {
             let is_replaced = next.through.ts() < range.through.ts().minus_millis(GRACE_MILLIS);
             let is_in_use = name.to_string() == catalog.manifest.schema.name;
-            if is_replaced && !is_in_use && (has_expired(&name) || day(name.through) == day(next.through)) {
+            let is_last_of_kept_day = (day(range.after)..day(next.through)).contains(&day(name.through));
+            if is_replaced && !is_in_use && !is_last_of_kept_day {
                 obsolete.push(name);
             }
         }

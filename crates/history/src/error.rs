@@ -49,6 +49,12 @@ impl Error {
         matches!(self, Error::NotConnected) || matches!(self, Error::Bucket(error) if error.is_transient())
     }
 
+    /// Whether an object is damaged or has disappeared.
+    pub fn is_damage(&self) -> bool {
+        use binlog_bucket::Error::{NotFound, Unreadable};
+        matches!(self, Error::Damaged { .. } | Error::Bucket(NotFound { .. } | Unreadable { .. }))
+    }
+
     /// For `map_err`: wraps the error of a file, or unwraps that of a bucket.
     pub(crate) fn file(path: &Path) -> impl Fn(io::Error) -> Self {
         move |error| match error.downcast() {

@@ -41,6 +41,10 @@ pub(crate) enum Kind {
 impl Kind {
     const ALL: [Kind; 5] = [Kind::Records, Kind::NoRecords, Kind::Index, Kind::Schema, Kind::Manifest];
 
+    pub(crate) fn is_segment(self) -> bool {
+        matches!(self, Kind::Records | Kind::NoRecords)
+    }
+
     fn extension(self) -> &'static str {
         match self {
             Kind::Records => "sst",

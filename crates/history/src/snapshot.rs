@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use binlog_index::Selection;
-use binlog_storage::Scan;
+use binlog_storage::{CorruptRange, Scan, VerifyReport};
 use binlog_types::{CommitTs, Gap, GapReason, Range};
 
 use crate::catalog::Catalog;
@@ -89,5 +89,40 @@ impl Snapshot {
         }
         let archived = Range { after: range.after, through: range.through.min(self.stored_after) };
         Segments::new(self, range.after)?.open(archived, false)
+    }
+
+    /// Reads all segments of the archive, and reports the damaged ones.
+    ///
+    /// # Errors
+    /// When the bucket fails.
+    pub fn verify(self) -> Result<VerifyReport, Error> {
+        let range = Range { after: self.safe_point(), through: self.stored_after };
+        let mut report =
+            VerifyReport { range, records: 0, bytes: 0, corrupt_ranges: Vec::new(), gaps: self.gaps() };
+        let mut after = range.after;
+        while let Some(segment) = self.catalog.as_ref().and_then(|catalog| catalog.segment_after(after)) {
+            let part = Range { after, through: segment.name.through };
+            let mut scan = self.clone().scan(part, None, false);
+            loop {
+                match scan.next_batch(1 << 20) {
+                    Ok(batch) => {
+                        report.records +=
+                            batch.fragments.iter().filter(|fragment| fragment.last).count() as u64;
+                        report.bytes += batch.read_bytes;
+                        if batch.is_last {
+                            break;
+                        }
+                    }
+                    Err(error) if error.is_damage() => {
+                        break report
+                            .corrupt_ranges
+                            .push(CorruptRange { range: part, problem: error.to_string() });
+                    }
+                    Err(error) => return Err(error),
+                }
+            }
+            after = part.through;
+        }
+        Ok(report)
     }
 }

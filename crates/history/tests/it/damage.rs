@@ -1,0 +1,63 @@
+//! Objects that are damaged, missing or foreign.
+
+use std::fs;
+
+use binlog_history::Error;
+use binlog_types::CommitTs;
+
+use crate::pump::{ALL, Pump, hour, read};
+
+fn three_segments() -> Pump {
+    let mut pump = Pump::start();
+    let mut archiver = pump.connect();
+    for number in 1..=3 {
+        pump.commit(hour(number), &[10_000]);
+        archiver.upload(pump.upload()).unwrap();
+    }
+    pump
+}
+
+#[test]
+fn a_damaged_segment_is_named_and_a_missing_one_is_a_gap() {
+    let pump = three_segments();
+    let [first, second, _] = &pump.objects("sst")[..] else { panic!() };
+    let intact = fs::read(second).unwrap();
+    let mut flipped = intact.clone();
+    flipped[30] ^= 1;
+    for damaged in [flipped, intact[..intact.len() / 2].to_vec(), fs::read(first).unwrap(), Vec::new()] {
+        fs::write(second, damaged).unwrap();
+        let archive = pump.archive_alone().unwrap();
+        let error = read(&archive, ALL).unwrap_err();
+        let name = second.file_name().unwrap().to_str().unwrap();
+        assert!(matches!(&error, Error::Damaged { url, .. } if url.ends_with(name)), "{error}");
+        let report = archive.snapshot().verify().unwrap();
+        assert_eq!((report.records, report.corrupt_ranges.len()), (2, 1));
+    }
+    let listed_before = pump.archive_alone().unwrap();
+    fs::rename(second, second.with_extension("damaged")).unwrap();
+    assert!(read(&listed_before, ALL).unwrap_err().is_damage(), "it is not skipped in silence");
+    let archive = pump.archive_alone().unwrap();
+    let [gap] = &archive.snapshot().gaps()[..] else { panic!() };
+    assert!(gap.range.contains(hour(2)) && !gap.range.contains(hour(1)) && !gap.range.contains(hour(3)));
+    let mut found: Vec<CommitTs> =
+        read(&archive, ALL).unwrap().iter().map(|fragment| fragment.commit_ts).collect();
+    found.dedup();
+    assert_eq!(found, [hour(1), hour(3)]);
+}
+
+#[test]
+fn without_the_newest_manifest_the_one_before_counts() {
+    let pump = three_segments();
+    let newest = pump.objects("json").pop().unwrap();
+    let text = fs::read_to_string(&newest).unwrap();
+    for (damaged, reason) in
+        [(&text[..50], "the one before it counts"), ("{\"format\":2}", "use the newer version")]
+    {
+        fs::write(&newest, damaged).unwrap();
+        assert!(pump.archive_alone().unwrap_err().to_string().contains(reason));
+    }
+    fs::remove_file(newest).unwrap();
+    assert_eq!(read(&pump.archive_alone().unwrap(), ALL).unwrap().last().unwrap().commit_ts, hour(2));
+    fs::write(&pump.objects("gz")[0], "x").unwrap();
+    assert!(pump.archive_alone().unwrap_err().to_string().contains("checksum does not match"));
+}
