@@ -73,16 +73,11 @@ impl From<Error> for ReadError {
 
 impl From<binlog_history::Error> for ReadError {
     fn from(error: binlog_history::Error) -> Self {
-        use binlog_history::Error::{Bucket, Damaged, Store};
-        let code = match error {
-            Store(error) => return error.into(),
-            Damaged { .. }
-            | Bucket(binlog_bucket::Error::NotFound { .. } | binlog_bucket::Error::Unreadable { .. }) => {
-                Code::DataLoss
-            }
-            _ => Code::Unavailable,
-        };
-        ReadError::Other(Status::new(code, error.to_string()))
+        match error {
+            binlog_history::Error::Store(error) => error.into(),
+            error if error.is_damage() => ReadError::Other(Status::data_loss(error.to_string())),
+            error => ReadError::Other(Status::unavailable(error.to_string())),
+        }
     }
 }
 

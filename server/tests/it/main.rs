@@ -1,6 +1,7 @@
 //! Tests of the pump as its clients see it, in this process or as a program, with an embedded cluster or a fake PD.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
+mod archive;
 mod commands;
 mod contract;
 mod crash;

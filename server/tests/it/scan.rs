@@ -12,7 +12,7 @@ use tonic::Code;
 
 use crate::harness::{Client, TestPump, commit, prewrite};
 
-async fn scan(client: &mut Client, request: ScanRequest) -> Result<Vec<u64>, tonic::Status> {
+pub(crate) async fn scan(client: &mut Client, request: ScanRequest) -> Result<Vec<u64>, tonic::Status> {
     let mut stream = client.store.scan(request).await?.into_inner();
     let (mut found, mut complete, mut ended) = (Vec::new(), 0, false);
     while let Some(response) = stream.message().await? {
