@@ -298,8 +298,8 @@ pub(crate) const OLDER_NAMES: Group = Group::new(
         Flag::text("cluster-dir", "DIR", "The directory of a cluster without PD."),
         Flag::list(
             "from-store",
-            "DIR,…",
-            "Read the data directories of stopped pumps; changes nothing there. Add -from-pump if other pumps still run.",
+            "PATH,…",
+            "Read the data directories of stopped pumps, or the archives under s3://BUCKET/PREFIX; changes nothing there. Add -from-pump if other pumps still run.",
         )
         .repeatable(),
         Flag::text("data-dir", "PATH", "Read the binlog files of a drainer in this directory or bucket."),

@@ -100,7 +100,12 @@ const RUNNING_PUMPS: Group = Group::new(
 
 const STOPPED_PUMPS: Group = Group::new(
     "Stopped pumps",
-    &[Flag::list("store", "DIR,…", "Read these stores, or data directories of stopped pumps.").repeatable()],
+    &[Flag::list(
+        "store",
+        "PATH,…",
+        "Read these stores, data directories of stopped pumps, or the archives under s3://BUCKET/PREFIX.",
+    )
+    .repeatable()],
 );
 
 const RANGE: Group = Group::new(

@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
+use binlog_history::History;
 use binlog_proto::store::{GapInfo, HelloResponse, StatsResponse};
 use binlog_pull::PumpClient;
 use binlog_range::{ClusterAccess, Pumps, RunningPumps, StoreDir};
-use binlog_storage::Store;
 use binlog_types::{Ts, utc};
 
 use crate::stdout;
@@ -15,7 +15,7 @@ use crate::stdout;
 /// # Errors
 /// If no pump answers. If only some do not answer, the output names them.
 pub async fn run(running: &RunningPumps, cluster: &ClusterAccess) -> anyhow::Result<()> {
-    let source = Pumps::open(running, &[], cluster, true).await?;
+    let source = Pumps::open(running, &[], cluster, true, &std::env::temp_dir()).await?;
     for pump in &source.running {
         let host = &pump.member.host;
         let client = PumpClient::connect(host).await?;
@@ -31,21 +31,23 @@ pub async fn run(running: &RunningPumps, cluster: &ClusterAccess) -> anyhow::Res
     Ok(())
 }
 
-/// Prints a block for the store of each stopped pump.
+/// Prints a block for the store of each stopped pump, and for each archive.
 ///
 /// # Errors
 /// If a store cannot be opened.
 pub fn run_on_stores(stores: &[PathBuf]) -> anyhow::Result<()> {
-    for dir in stores {
-        let dir = StoreDir::open(dir, false)?;
-        let (hello, stats) = describe(&dir.store);
-        stdout::print(&block(&format!("in {}", dir.path.display()), &hello, &stats))?;
+    for path in stores {
+        for dir in StoreDir::open_all(path)? {
+            let (hello, stats) = describe(&dir.history);
+            stdout::print(&block(&format!("in {}", dir.path.display()), &hello, &stats))?;
+        }
     }
     Ok(())
 }
 
 /// Describes a store with the messages that a running pump would send.
-fn describe(store: &Store) -> (HelloResponse, StatsResponse) {
+fn describe(history: &History) -> (HelloResponse, StatsResponse) {
+    let (store, snapshot) = (history.store(), history.snapshot());
     let hello = HelloResponse {
         captured_after: store.captured_after().map(|after| after.raw()),
         cluster_id: store.cluster_id().0,
@@ -56,10 +58,10 @@ fn describe(store: &Store) -> (HelloResponse, StatsResponse) {
     };
     let stats = StatsResponse {
         watermark: store.watermark().raw(),
-        safe_point: store.safe_point().raw(),
+        safe_point: snapshot.safe_point().raw(),
         pending: store.unresolved_count() as u64,
         oldest_pending_ts: store.oldest_unresolved().map_or(0, |start_ts| start_ts.raw()),
-        gaps: store.gaps().iter().map(GapInfo::from).collect(),
+        gaps: snapshot.gaps().iter().map(GapInfo::from).collect(),
         schema_version: store.schema_version().0,
         max_commit_ts: store.max_commit_ts().raw(),
         ..StatsResponse::default()

@@ -8,16 +8,21 @@ use binlog_types::{CommitTs, GapReason, Range};
 
 use crate::stdout;
 
-/// Reads each store in full, and prints what is corrupt or missing. `stores` are the data directories of stopped pumps.
+/// Reads each store in full, and prints what is corrupt or missing. `stores` are the data directories of stopped pumps,
+/// or URLs of archives.
 ///
 /// # Errors
 /// If something is corrupt or missing, or if a store cannot be opened.
 pub fn run(stores: &[PathBuf]) -> anyhow::Result<()> {
     let mut bad = 0;
-    for dir in stores {
-        let dir = StoreDir::open(dir, false)?;
-        let (path, store) = (&dir.path, &dir.store);
-        let found = store.verify().with_context(|| format!("verify {}", path.display()))?;
+    for dir in stores.iter().map(|path| StoreDir::open_all(path)).collect::<Result<Vec<_>, _>>()?.concat() {
+        let (path, store) = (&dir.path, dir.store());
+        let found = if dir.is_archive() {
+            dir.history.snapshot().verify()
+        } else {
+            store.verify().map_err(Into::into)
+        };
+        let found = found.with_context(|| format!("verify {}", path.display()))?;
         stdout::print(&format!(
             "{}: pump {}, {}: {} records, {} bytes of payload\n",
             path.display(),

@@ -155,9 +155,12 @@ pub enum Error {
         /// What is wrong.
         why: String,
     },
+    /// The archive of a pump cannot be read.
+    #[error(transparent)]
+    Archive(#[from] binlog_history::Error),
     /// The store of one of the cluster's pumps was not given.
     #[error(
-        "pump {pump} may have binlogs of the range, but is not read ({holder} last saw it at {last_seen}). Add its data directory \
+        "pump {pump} may have binlogs of the range, but is not read ({holder} last saw it at {last_seen}). Add its data directory or its archive \
          (reparo -from DIR, tools -store DIR), or add -allow-gaps to continue without its binlogs"
     )]
     StoreNotGiven {

@@ -1,11 +1,13 @@
 //! Opens the source of a range, checks it, and reads from it.
 
+mod archive_ends;
 mod duplicates;
 pub(crate) mod files;
 pub(crate) mod pump_info;
 pub(crate) mod pumps;
 mod replicas;
-pub(crate) mod stores;
+pub(crate) mod store_dir;
+mod stores;
 mod tikv;
 
 use binlog_catalog::TableFilter;
@@ -47,14 +49,21 @@ impl RangeFeed {
                 Ok(RangeFeed::Files(Box::pin(files).await?))
             }
             Source::Pumps { running, stores } => {
-                let pumps = Pumps::open(running, stores, &settings.cluster, settings.allow_gaps);
+                let pumps =
+                    Pumps::open(running, stores, &settings.cluster, settings.allow_gaps, &settings.spool_dir);
                 Ok(Self::of_pumps(Box::pin(pumps).await?, settings))
             }
             Source::Tikv => {
                 let directory = Box::pin(tikv::capture_range(settings)).await?;
                 let stores = [directory.path().to_owned()];
-                let mut pumps =
-                    Box::pin(Pumps::open(&RunningPumps::None, &stores, &settings.cluster, false)).await?;
+                let mut pumps = Box::pin(Pumps::open(
+                    &RunningPumps::None,
+                    &stores,
+                    &settings.cluster,
+                    false,
+                    &settings.spool_dir,
+                ))
+                .await?;
                 pumps.temporary_store = Some(directory);
                 Ok(Self::of_pumps(pumps, settings))
             }
@@ -63,7 +72,6 @@ impl RangeFeed {
 
     fn of_pumps(mut pumps: Pumps, settings: &RangeSettings) -> Self {
         pumps.unknown_ddl = settings.unknown_ddl;
-        pumps.spool_dir.clone_from(&settings.spool_dir);
         RangeFeed::Pumps(Box::new(pumps))
     }
 

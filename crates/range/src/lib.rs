@@ -55,7 +55,7 @@ pub use feed::RangeFeed;
 pub use feed::files::Files;
 pub use feed::pump_info::{PumpInfo, UnreachablePump};
 pub use feed::pumps::Pumps;
-pub use feed::stores::StoreDir;
+pub use feed::store_dir::StoreDir;
 pub use holding::Holding;
 pub use named_sources::NamedSources;
 pub use names::RequiredNames;

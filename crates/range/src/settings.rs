@@ -60,7 +60,7 @@ pub enum Source {
     Pumps {
         /// The pumps that run.
         running: RunningPumps,
-        /// The data directories of pumps that do not run.
+        /// The data directories of pumps that do not run, and URLs of archives.
         stores: Vec<PathBuf>,
     },
     /// The old versions of rows that TiKV still has. This needs no pump.

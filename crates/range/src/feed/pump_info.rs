@@ -5,14 +5,17 @@ use std::time::Duration;
 use binlog_cluster::{EmbeddedCluster, NodeKind, NodeState, NodeStatus, PdClient, Registry};
 use binlog_proto::store::{HelloResponse, StatsResponse};
 use binlog_pull::{ConnectOptions, Member, PumpClient};
-use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, SourceGap, Ts};
+use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, SourceGap, StoreUuid, Ts};
 
+use super::archive_ends::RunningPump;
 use super::replicas::Replica;
 use super::stores::Stores;
 use crate::error::Error;
 use crate::holding::Holding;
 use crate::missing_binlogs::MissingBinlogs;
 use crate::settings::ClusterAccess;
+
+const OLDEST_RECORD_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What a running pump reports about itself.
 #[derive(Clone, Debug)]
@@ -30,6 +33,8 @@ pub struct PumpInfo {
     /// Whether this is a pump of the original, the Go version of TiDB Binlog. It does not report its position, so `watermark` is the time
     /// of PD.
     pub is_original: bool,
+    /// None for an original pump.
+    pub(super) store: Option<StoreUuid>,
     /// The connection. None for an original pump.
     pub(super) client: Option<PumpClient>,
 }
@@ -38,6 +43,11 @@ impl PumpInfo {
     pub(super) fn holding(&self) -> Holding {
         let range = Range { after: self.safe_point.max(self.begins_after), through: self.watermark };
         Holding { name: format!("pump {}", self.member.id), range, gaps: self.gaps.clone() }
+    }
+
+    pub(super) fn as_running(&self) -> RunningPump {
+        let PumpInfo { store, begins_after, watermark, .. } = *self;
+        RunningPump { id: self.member.id.clone(), store, begins_after, watermark }
     }
 
     /// None: the pump does not capture from TiKV.
@@ -176,6 +186,7 @@ pub(super) async fn original_pump_info(
         begins_after: CommitTs::ZERO,
         gaps: Vec::new(),
         is_original: true,
+        store: None,
         client: None,
     })
 }
@@ -213,8 +224,12 @@ pub(super) async fn read_pump_info(
     let id = NodeId::new(&hello.node_id)
         .map_err(|e| Error::PumpUnreachable { host: host.clone(), message: e.to_string() })?;
     let gaps: Vec<Gap> = stats.gaps.iter().map(Gap::from).collect();
-    let begins_after = begins_after(&client, hello, &gaps).await;
-    let begins_after = begins_after.map_err(|error| unreachable_error(&host, &error))?;
+    // The oldest record may be in an archive that does not answer. Newer ranges must be readable even then.
+    let begins_after =
+        match tokio::time::timeout(OLDEST_RECORD_TIMEOUT, begins_after(&client, hello, &gaps)).await {
+            Ok(Ok(begins_after)) => begins_after,
+            Ok(Err(_)) | Err(_) => CommitTs::new(hello.registration_ts),
+        };
     Ok(PumpInfo {
         member: Member { id, host, is_replica: hello.captured_after.is_some() },
         watermark: CommitTs::new(hello.watermark),
@@ -222,6 +237,7 @@ pub(super) async fn read_pump_info(
         begins_after,
         gaps,
         is_original: false,
+        store: hello.store_uuid[..].try_into().ok().map(StoreUuid),
         client: Some(client),
     })
 }

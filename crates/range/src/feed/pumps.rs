@@ -1,6 +1,6 @@
 //! Reads a range from the pumps of a cluster: asks the running pumps, and opens the stores of the others.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,6 +15,7 @@ use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, SchemaVersion, Syste
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
+use super::archive_ends::OtherPumps;
 use super::duplicates::find_duplicates;
 use super::pump_info::{
     Answer, PumpInfo, PumpResponses, UnreachablePump, ask_pumps, connect_pd_for_original, list_pumps,
@@ -56,7 +57,7 @@ pub struct Pumps {
     /// What to do with DDL of a kind that this version does not know.
     pub(super) unknown_ddl: UnknownDdlPolicy,
     /// Where large transactions wait until they are read.
-    pub(super) spool_dir: PathBuf,
+    spool_dir: PathBuf,
     /// The stores of pumps that do not run.
     stores: Stores,
     /// Whether a registry lists all pumps. Otherwise the user has named them.
@@ -83,12 +84,13 @@ impl Pumps {
         stores: &[PathBuf],
         cluster: &ClusterAccess,
         allow_gaps: bool,
+        spool_dir: &Path,
     ) -> Result<Self, Error> {
         let stores = Stores::open(stores, allow_gaps).await?;
         let asks_registry = *running != RunningPumps::None && cluster.has_registry();
         let registry = if asks_registry { Some(list_pumps(cluster, &stores).await?) } else { None };
         let has_registry = registry.is_some();
-        let (nodes, offline) = registry.unwrap_or_default();
+        let (mut nodes, mut offline) = registry.unwrap_or_default();
         let hosts: Vec<String> = match running {
             RunningPumps::None => Vec::new(),
             RunningPumps::Registered => nodes.iter().map(|node| node.host.clone()).collect(),
@@ -128,7 +130,25 @@ impl Pumps {
                 running.push(info);
             }
         }
-        let Some(cluster) = cluster_id else {
+        let others = OtherPumps {
+            running: running.iter().map(PumpInfo::as_running).collect(),
+            offline: offline.clone(),
+        };
+        let stores = stores.open_archives(others, spool_dir).await?;
+        if let (Some(pump), Some(expected), Some(cluster)) = (running.first(), stores.cluster(), cluster_id)
+            && cluster != expected
+        {
+            return Err(Error::MixedClusters {
+                host: pump.member.host.clone(),
+                cluster: cluster.0,
+                expected: expected.0,
+            });
+        }
+        // An archive takes the place of a pump that is gone.
+        let archived: Vec<NodeStatus> = nodes.extract_if(.., |node| stores.has_store_of(node)).collect();
+        unreachable.retain(|pump| archived.iter().all(|node| node.host != pump.host));
+        offline.retain(|(pump, _)| !stores.has_ended_archive_of(pump));
+        let Some(cluster) = cluster_id.or(stores.cluster()) else {
             return Err(unreachable.first().map_or(Error::NoPump, UnreachablePump::error));
         };
         let is_named = |node: &NodeStatus| {
@@ -152,7 +172,7 @@ impl Pumps {
             offline,
             unreachable,
             unknown_ddl: UnknownDdlPolicy::default(),
-            spool_dir: std::env::temp_dir(),
+            spool_dir: spool_dir.to_owned(),
             stores,
             has_registry,
             connect,

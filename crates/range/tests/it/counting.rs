@@ -1,7 +1,7 @@
 //! Counts from the indexes of several pumps.
 
 use binlog_catalog::Event;
-use binlog_range::{CheckedRange, Counting};
+use binlog_range::{CheckedRange, Counting, RangeReader};
 use binlog_types::{CommitTs, Ts};
 
 use crate::stores::{Insert, insert, settings_through, store_through};
@@ -10,7 +10,7 @@ const MINUTES: u64 = 300;
 /// In each of these minutes, both pumps have the transaction.
 const DUPLICATES: [u64; 3] = [20, 21, 250];
 
-fn ts(minute: u64, millis: u64) -> u64 {
+pub(crate) fn ts(minute: u64, millis: u64) -> u64 {
     Ts::compose(1_700_000_000_000 + minute * 60_000 + millis, 0).raw()
 }
 
@@ -25,13 +25,8 @@ fn transactions(pump: u64) -> Vec<Insert> {
     (0..MINUTES).filter_map(transaction).collect()
 }
 
-#[tokio::test]
-async fn a_transaction_that_two_pumps_have_counts_once() {
-    let end = CommitTs::new(ts(MINUTES, 0));
-    let stores = [0, 1].map(|pump| store_through(&format!("pump-{pump}"), &transactions(pump), end));
-    let range = CheckedRange::open(&settings_through(&stores.each_ref(), end)).await.unwrap();
-    let counting = Counting { interval_millis: 3_600_000, top: 3, ..Counting::default() };
-    let mut reader = range.open_selective_reader(range.range, Vec::new(), Some(counting)).await.unwrap();
+/// Reads to the end. Returns the numbers of transactions and rows, whether read or counted.
+pub(crate) async fn count(reader: &mut RangeReader) -> (u64, u64) {
     let (mut transactions, mut rows) = (0, 0);
     loop {
         let batch = reader.next().await.unwrap();
@@ -48,7 +43,17 @@ async fn a_transaction_that_two_pumps_have_counts_once() {
         transactions += interval.transactions;
         rows += interval.tables.values().flatten().sum::<u64>();
     }
-    assert_eq!((transactions, rows), (MINUTES, 2 * MINUTES));
+    (transactions, rows)
+}
+
+#[tokio::test]
+async fn a_transaction_that_two_pumps_have_counts_once() {
+    let end = CommitTs::new(ts(MINUTES, 0));
+    let stores = [0, 1].map(|pump| store_through(&format!("pump-{pump}"), &transactions(pump), end));
+    let range = CheckedRange::open(&settings_through(&stores.each_ref(), end)).await.unwrap();
+    let counting = Counting { interval_millis: 3_600_000, top: 3, ..Counting::default() };
+    let mut reader = range.open_selective_reader(range.range, Vec::new(), Some(counting)).await.unwrap();
+    assert_eq!(count(&mut reader).await, (MINUTES, 2 * MINUTES));
     let bytes = reader.read_bytes();
     assert!(bytes.read * 5 < bytes.skipped, "{bytes:?}");
 }

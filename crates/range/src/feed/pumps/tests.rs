@@ -21,6 +21,7 @@ fn source(safe_point: u64, gaps: &[(u64, u64)]) -> Pumps {
         begins_after: CommitTs::ZERO,
         gaps: gaps.iter().map(gap).collect(),
         is_original: false,
+        store: None,
         client: None,
     };
     Pumps {

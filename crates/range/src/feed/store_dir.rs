@@ -1,0 +1,258 @@
+//! Reads the store of a pump that does not run, or its archive, or both. Writes nothing there.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use binlog_bucket::BucketUrl;
+use binlog_cli::ReadLock;
+use binlog_history::{Archive, History, HistoryScan};
+use binlog_index::{IndexDirectory, ScanBatch, Selection};
+use binlog_proto::store::{ScanResponse, SchemaObject};
+use binlog_pull::{Error as PullError, Feed};
+use binlog_storage::Store;
+use binlog_types::{CommitTs, Gap, GapReason, KnownPumps, Range, SchemaVersion};
+use prost::Message as _;
+use tokio::sync::mpsc;
+
+use super::tikv;
+use crate::error::Error;
+use crate::holding::Holding;
+
+/// About how many bytes to read from a store at once.
+const BATCH_BYTES: usize = 1 << 20;
+/// How many batches may wait for the stream.
+const MAX_QUEUED_BATCHES: usize = 2;
+/// How often to repeat a read while the bucket does not answer. Each attempt takes some seconds.
+const MAX_RETRIES: u32 = 20;
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// The store of one pump, open for reading. While it is open, no pump can start on it.
+#[derive(Clone, Debug)]
+pub struct StoreDir {
+    /// The directory of the store, or the URL of the archive.
+    pub path: PathBuf,
+    /// The store with its archive.
+    pub history: History,
+    /// The TSO after which the pump received its first binlog. 0: not known.
+    pub(super) begins_after: CommitTs,
+    pub(super) peers: KnownPumps,
+    /// Set if the pump is known to have stopped for good.
+    pub(super) end: Option<End>,
+    /// `None`: only the archive is read.
+    lock: Option<Arc<ReadLock>>,
+}
+
+/// What is known about the time after the last upload of a pump that has stopped for good.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct End {
+    /// The pump has received no binlogs after this. Those between its watermark and this are lost.
+    pub(super) stopped_at: CommitTs,
+    /// The highest watermark of the other pumps.
+    pub(super) newest: CommitTs,
+}
+
+impl StoreDir {
+    /// Opens a store, or the store in a pump's data directory.
+    ///
+    /// If the store `is_abandoned`, its pump will never start again and learn the outcome of the last prewrites. So these become gaps, and
+    /// the store ends at its last commit.
+    ///
+    /// # Errors
+    /// [`Error::UnusableStore`] if a pump is running on it or it is no directory, and [`Error::StoreFailed`].
+    pub(super) fn open(dir: &Path, is_abandoned: bool) -> Result<Self, Error> {
+        let inner = dir.join("binlog");
+        let path = if inner.is_dir() { inner } else { dir.to_owned() };
+        let unusable = |why: &str| Error::UnusableStore { path: path.clone(), why: why.to_owned() };
+        if !path.is_dir() {
+            return Err(unusable("it is not a directory"));
+        }
+        let lock = ReadLock::take(&path).map_err(|_| {
+            unusable("a pump is running on it: read its binlogs from the running pump (reparo -from pd://HOST:PORT, tools -from HOST:PORT), or stop it first")
+        })?;
+        let store_error = |source| Error::StoreFailed { path: path.clone(), source: Box::new(source) };
+        let store = if is_abandoned { Store::open_abandoned(&path) } else { Store::open_read_only(&path) };
+        let store = store.map_err(store_error)?;
+        let peers = store.get_meta(KnownPumps::STORE_KEY).map_err(store_error)?.unwrap_or_default();
+        let peers = KnownPumps::from_bytes(&peers)
+            .ok_or_else(|| unusable("cannot read its list of the other pumps"))?;
+        let index = IndexDirectory::of_store(&path, store.uuid());
+        Self::new(path, History::new(store, index), peers, Some(Arc::new(lock)))
+    }
+
+    /// Opens a data directory, or each archive under a URL.
+    ///
+    /// # Errors
+    /// When a store or an archive cannot be read, or a pump is running on the store.
+    pub fn open_all(path: &Path) -> Result<Vec<Self>, Error> {
+        match find_archives(path)? {
+            None => Ok(vec![Self::open(path, false)?]),
+            Some(archives) => {
+                archives.into_iter().map(|archive| Self::of_archive(archive, &std::env::temp_dir())).collect()
+            }
+        }
+    }
+
+    pub(super) fn of_archive(archive: Archive, temp_dir: &Path) -> Result<Self, Error> {
+        let (path, peers) = (archive.url().without_options().into(), archive.peers());
+        Self::new(path, archive.open(temp_dir)?, peers, None)
+    }
+
+    /// Lets the store read on in its archive.
+    pub(super) fn with_archive(self, archive: Archive, temp_dir: &Path) -> Result<Self, Error> {
+        Self::new(self.path, archive.add_to(self.history, temp_dir), self.peers, self.lock)
+    }
+
+    fn new(
+        path: PathBuf,
+        history: History,
+        peers: KnownPumps,
+        lock: Option<Arc<ReadLock>>,
+    ) -> Result<Self, Error> {
+        let begins_after = history.begins_after().map_err(|error| match error {
+            binlog_history::Error::Store(source) => {
+                Error::StoreFailed { path: path.clone(), source: Box::new(source) }
+            }
+            error => error.into(),
+        })?;
+        Ok(StoreDir { path, history, begins_after, peers, end: None, lock })
+    }
+
+    /// The store. If only the archive is read, it has no records.
+    pub fn store(&self) -> &Store {
+        self.history.store()
+    }
+
+    /// Whether only the archive is read.
+    pub fn is_archive(&self) -> bool {
+        self.lock.is_none()
+    }
+
+    pub(super) fn name(&self) -> String {
+        let (pump, kind) = (self.store().node_id(), if self.is_archive() { "archive" } else { "store" });
+        if pump.as_str() == tikv::NODE_NAME {
+            return "TiKV".to_owned();
+        }
+        format!("{kind} {} of pump {pump}", self.path.display())
+    }
+
+    fn store_error(&self, source: binlog_storage::Error) -> Error {
+        Error::StoreFailed { path: self.path.clone(), source: Box::new(source) }
+    }
+
+    /// What the store and its archive have.
+    pub(super) fn holding(&self) -> Holding {
+        let (snapshot, watermark) = (self.history.snapshot(), self.store().watermark());
+        let through = self.end.map_or(watermark, |end| end.newest);
+        let lost = self.end.map(|end| Range { after: watermark, through: end.stopped_at });
+        let lost = lost
+            .filter(|lost| !lost.is_empty())
+            .map(|lost| Gap::new(lost, "after the last upload of the pump"));
+        let range = Range { after: snapshot.safe_point().max(self.begins_after), through };
+        Holding { name: self.name(), range, gaps: snapshot.gaps().into_iter().chain(lost).collect() }
+    }
+
+    /// If the store has captured records: all ranges of which it lacks records.
+    pub(super) fn replica_gaps(&self) -> Option<Vec<Gap>> {
+        let (store, snapshot) = (self.store(), self.history.snapshot());
+        let before =
+            Range { after: CommitTs::ZERO, through: store.captured_after()?.max(snapshot.safe_point()) };
+        let later = Range { after: store.watermark(), through: CommitTs::MAX };
+        let outside = [before, later].map(|range| Gap { range, reason: GapReason::NotCaptured });
+        Some(snapshot.gaps().into_iter().chain(outside).collect())
+    }
+
+    /// Starts a thread that reads the records of `range` that `selection` needs. `None`: all.
+    pub(super) fn open_feed(&self, range: Range, selection: Option<Arc<Selection>>) -> Feed {
+        let (sender, feed) = mpsc::channel(MAX_QUEUED_BATCHES);
+        let dir = self.clone();
+        tokio::task::spawn_blocking(move || {
+            if let Err(error) = dir.send_records(range, selection, &sender) {
+                // Sending fails if nobody reads any more, which does no harm.
+                let _ = sender.blocking_send(Err(error));
+            }
+        });
+        feed
+    }
+
+    fn send_records(
+        &self,
+        range: Range,
+        selection: Option<Arc<Selection>>,
+        out: &Sender,
+    ) -> Result<(), PullError> {
+        let snapshot = self.history.snapshot();
+        let through = range.through.min(self.store().watermark());
+        // Another replica may have the purged records.
+        let kept_after = self.store().captured_after().map_or(CommitTs::ZERO, |_| snapshot.safe_point());
+        let (mut after, through) = (range.after.min(through).max(kept_after), through.max(kept_after));
+        let mut scan = snapshot.scan(Range { after, through }, selection, false);
+        loop {
+            let batch = next_batch(&mut scan, out).map_err(|error| self.pull_error(after, error))?;
+            let is_last = batch.is_last;
+            // A store may end before the range does. That is a gap, which the caller has accepted.
+            after = if is_last { range.through } else { batch.complete_through };
+            let response = ScanResponse {
+                fragments: batch.fragments.into_iter().map(Into::into).collect(),
+                complete_through: after.raw(),
+                end: is_last,
+                read_bytes: batch.read_bytes,
+                skipped_bytes: batch.skipped_bytes,
+                counts: batch.counts,
+            };
+            if out.blocking_send(Ok(response)).is_err() || is_last {
+                return Ok(());
+            }
+        }
+    }
+
+    fn pull_error(&self, after: CommitTs, error: binlog_history::Error) -> PullError {
+        let pump = self.store().node_id();
+        let why = match error {
+            binlog_history::Error::Store(binlog_storage::Error::Purged { safe_point }) => {
+                return PullError::Purged { pump, after, safe_point };
+            }
+            binlog_history::Error::Store(error) => format!("{}: {error}", self.path.display()),
+            error => error.to_string(),
+        };
+        PullError::InvalidResponse { pump, after, why }
+    }
+
+    /// The schema history in the store, and the version up to which it is complete.
+    pub(super) fn schema_history(&self) -> Result<(Vec<SchemaObject>, SchemaVersion), Error> {
+        let complete = self.store().schema_version();
+        let entries = self.store().schema(SchemaVersion(-1)).map_err(|error| self.store_error(error))?;
+        let objects = entries.into_iter().map(|entry| {
+            SchemaObject::decode(entry.value).map_err(|error| Error::UnusableStore {
+                path: self.path.clone(),
+                why: format!("schema object {} of kind {}: {error}", entry.id, entry.kind),
+            })
+        });
+        Ok((objects.collect::<Result<_, _>>()?, complete))
+    }
+}
+
+type Sender = mpsc::Sender<Result<ScanResponse, PullError>>;
+
+/// Reads the next batch. Waits for a bucket that does not answer, as long as somebody wants the records.
+fn next_batch(scan: &mut HistoryScan, out: &Sender) -> Result<ScanBatch, binlog_history::Error> {
+    for _ in 0..MAX_RETRIES {
+        match scan.next_batch(BATCH_BYTES) {
+            Err(error) if error.is_transient() && !out.is_closed() => tracing::warn!("{error}; trying again"),
+            result => return result,
+        }
+        std::thread::sleep(RETRY_PAUSE);
+    }
+    scan.next_batch(BATCH_BYTES)
+}
+
+/// Lists the archives under a URL. `None`: the path is local.
+pub(super) fn find_archives(path: &Path) -> Result<Option<Vec<Archive>>, Error> {
+    let Some(text) = path.to_str().filter(|text| binlog_bucket::is_url(text)) else { return Ok(None) };
+    let url: BucketUrl = text.parse().map_err(binlog_history::Error::Bucket)?;
+    let archives = Archive::find_all(&url)?;
+    if archives.is_empty() {
+        return Err(Error::InvalidSettings(format!("{} has no archive of a pump", url.without_options())));
+    }
+    Ok(Some(archives))
+}
