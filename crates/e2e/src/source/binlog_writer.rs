@@ -63,6 +63,9 @@ impl BinlogWriter {
         let cluster = EmbeddedCluster::open(directory)?;
         let mut pumps = Vec::new();
         for node in cluster.registry().list_readable(NodeKind::Pump).await? {
+            if node.state == NodeState::Offline {
+                continue;
+            }
             ensure!(node.state == NodeState::Online, "pump {} is {}", node.host, node.state);
             let host = format!("http://{}", node.host);
             pumps.push(tonic::transport::Endpoint::from_shared(host)?.connect().await?);

@@ -87,6 +87,15 @@ impl Source {
         })
     }
 
+    /// Connects again, to the pumps that are not offline.
+    ///
+    /// # Errors
+    /// As [`Source::connect`].
+    pub async fn reconnect(&mut self, cluster: &Path) -> anyhow::Result<()> {
+        self.writer = BinlogWriter::connect(cluster).await?;
+        Ok(())
+    }
+
     /// Runs a random DDL or some random transactions.
     ///
     /// # Errors

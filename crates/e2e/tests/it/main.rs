@@ -22,6 +22,7 @@ mod object_storage;
 mod original_pumps;
 mod output_formats;
 mod prove;
+mod pump_archive;
 mod random_restores;
 mod recovery;
 mod relay_log;

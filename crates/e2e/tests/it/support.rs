@@ -39,6 +39,11 @@ pub(crate) fn dump(server: &SqlServer, schemas: &[String]) -> DatabaseContents {
 
 /// Starts pumps of an embedded cluster in `folder`, and waits until they are online.
 pub(crate) fn start_pumps(folder: &Path, count: usize) -> Vec<Process> {
+    start_pumps_with(folder, count, &[])
+}
+
+/// Like [`start_pumps`], with more flags.
+pub(crate) fn start_pumps_with(folder: &Path, count: usize, flags: &[&str]) -> Vec<Process> {
     let cluster = folder.join("cluster");
     EmbeddedCluster::open_or_create(&cluster).unwrap();
     let start = |number| {
@@ -49,6 +54,7 @@ pub(crate) fn start_pumps(folder: &Path, count: usize) -> Vec<Process> {
             format!("-node-id=pump{number}"),
             "-fake-binlog-interval=1".to_owned(),
         ];
+        let args = args.iter().map(String::as_str).chain(flags.iter().copied());
         let mut pump = Process::start(program("pump"), args).unwrap();
         pump.wait_for_output("pump is online", Duration::from_secs(60)).unwrap();
         pump
