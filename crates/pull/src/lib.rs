@@ -35,7 +35,9 @@ pub use pump::member::{Member, MemberStatus};
 pub use reader_state::{KnownGaps, LastSeenStore, ReaderState};
 pub use receive_observer::ReceiveObserver;
 pub use record::{Record, RecordBatch};
-pub use schema_history::fetcher::{SchemaFetcher, SchemaSource, unite_schemas};
+pub use schema_history::fetcher::{
+    HistoryPart, SchemaFetcher, SchemaSource, keep_oldest_snapshot, unite_schemas,
+};
 pub use schema_history::start::SchemaStart;
 pub use schema_history::tikv::TikvSchema;
 pub use status::StreamStatus;

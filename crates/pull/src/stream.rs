@@ -19,8 +19,8 @@ use crate::pump::receiver::Receiver;
 use crate::pump::spool::{MAX_SPOOLED_BYTES, SpoolDir};
 use crate::reader_state::{KnownGaps, ReaderState, check_accepted};
 use crate::{
-    ConnectOptions, Error, LastSeenStore, Member, ReceiveObserver, RecordBatch, SchemaSource, SkippedCommits,
-    StreamStatus,
+    ConnectOptions, Error, HistoryPart, LastSeenStore, Member, ReceiveObserver, RecordBatch, SchemaSource,
+    SkippedCommits, StreamStatus,
 };
 
 /// Each pump gets at least this many bytes of the budget.
@@ -37,6 +37,8 @@ pub struct StreamOptions {
     pub reader_state: Arc<dyn ReaderState>,
     /// Where to read the schema history if no pump serves it.
     pub schema_source: Option<Arc<dyn SchemaSource>>,
+    /// The schema histories of stopped replicas, for a range that starts before the running ones.
+    pub stored_histories: Arc<[HistoryPart]>,
     /// The cluster that the pumps must belong to. 0: any.
     pub cluster: ClusterId,
     /// The start of the range, exclusive.
@@ -67,6 +69,7 @@ impl Default for StreamOptions {
             connect: ConnectOptions::default(),
             reader_state: Arc::new(KnownGaps::default()),
             schema_source: None,
+            stored_histories: Arc::default(),
             cluster: ClusterId(0),
             after: CommitTs::ZERO,
             through: None,

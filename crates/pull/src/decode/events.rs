@@ -77,11 +77,9 @@ impl EventStream {
         start: Start,
         mut filter: EventFilter,
     ) -> Self {
-        let schema = SchemaFetcher::new(options.cluster, members.clone()).with_options(
-            options.connect.clone(),
-            schema_start(start),
-            options.schema_source.clone(),
-        );
+        let schema = SchemaFetcher::new(options.cluster, members.clone())
+            .with_options(options.connect.clone(), schema_start(start), options.schema_source.clone())
+            .with_stored_histories(options.stored_histories.clone());
         let mut interpreter = Interpreter::new(start);
         interpreter.set_unknown_ddl(options.unknown_ddl);
         if let Some(wants_table) = filter.wants_table.take() {

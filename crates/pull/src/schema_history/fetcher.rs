@@ -42,6 +42,8 @@ pub struct SchemaFetcher {
     connect: ConnectOptions,
     start: SchemaStart,
     fallback_source: Option<Arc<dyn SchemaSource>>,
+    /// The histories of replicas that are older than the running ones.
+    stored_histories: Arc<[HistoryPart]>,
     /// Set when no pump serves the history. From then on, only `fallback_source` is read.
     uses_only_fallback: bool,
 }
@@ -53,7 +55,8 @@ enum SchemaQuery {
     Job(JobId),
 }
 
-type HistoryPart = (Vec<SchemaObject>, SchemaVersion);
+/// Schema objects, and the version up to which they are complete.
+pub type HistoryPart = (Vec<SchemaObject>, SchemaVersion);
 
 impl SchemaFetcher {
     /// Creates a fetcher. It connects to the pumps when it needs them.
@@ -65,6 +68,7 @@ impl SchemaFetcher {
             connect: ConnectOptions::default(),
             start: SchemaStart::default(),
             fallback_source: None,
+            stored_histories: Arc::default(),
             uses_only_fallback: false,
         }
     }
@@ -79,6 +83,12 @@ impl SchemaFetcher {
     ) -> Self {
         (self.connect, self.start, self.fallback_source) = (connect, start, fallback_source);
         self
+    }
+
+    /// Adds the histories of stopped replicas to the answers of the pumps.
+    #[must_use]
+    pub fn with_stored_histories(self, stored_histories: Arc<[HistoryPart]>) -> Self {
+        SchemaFetcher { stored_histories, ..self }
     }
 
     /// Changes the pumps to ask.
@@ -111,6 +121,13 @@ impl SchemaFetcher {
     /// # Errors
     /// As [`SchemaFetcher::versions`], and a pump's error if none could answer.
     pub async fn job(&mut self, job: JobId, max_wait: Duration) -> Result<Option<Vec<SchemaObject>>, Error> {
+        let is_job = |object: &&SchemaObject| object.kind() == ObjectKind::Job && object.id == job.0;
+        for (objects, _) in self.stored_histories.iter() {
+            let found: Vec<SchemaObject> = objects.iter().filter(is_job).cloned().collect();
+            if !found.is_empty() {
+                return Ok(Some(found));
+            }
+        }
         match self.pumps_or_source(SchemaQuery::Job(job), max_wait).await {
             Ok(Ok((objects, _))) if objects.is_empty() => Ok(None),
             Ok(Ok((objects, _))) => Ok(Some(objects)),
@@ -205,6 +222,14 @@ impl SchemaFetcher {
                 },
             });
         }
+        if let SchemaQuery::Versions { after, .. } = query {
+            for (objects, complete) in self.stored_histories.iter() {
+                answers.push((
+                    objects.iter().filter(|object| object.schema_version > after.0).cloned().collect(),
+                    *complete,
+                ));
+            }
+        }
         if needs_snapshot {
             keep_oldest_snapshot(&mut answers);
         }
@@ -214,7 +239,7 @@ impl SchemaFetcher {
 
 /// The history of a replica begins with a snapshot, as version 0. A younger replica has tables in it that the older one
 /// saw being created.
-fn keep_oldest_snapshot(answers: &mut [HistoryPart]) {
+pub fn keep_oldest_snapshot(answers: &mut [HistoryPart]) {
     let is_snapshot = |object: &SchemaObject| object.schema_version == 0 && object.kind() != ObjectKind::Job;
     answers.sort_by_key(|(objects, _)| {
         objects.iter().find(|object| is_snapshot(object)).map(|object| object.finished_ts)
