@@ -39,7 +39,8 @@ pub(crate) fn connect(url: &BucketUrl) -> Result<Arc<dyn ObjectStore>, Error> {
     }
     if url.option("force-path-style") == Some("false") {
         builder = builder.with_virtual_hosted_style_request(true);
-        if let Some(endpoint) = url.option("endpoint") {
+        let keys = [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint];
+        if let Some(endpoint) = keys.iter().find_map(|key| builder.get_config_value(key)) {
             let endpoint = endpoint.replacen("://", &format!("://{}.", url.bucket), 1);
             builder = builder.with_config(AmazonS3ConfigKey::S3Endpoint, endpoint);
         }

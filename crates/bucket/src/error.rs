@@ -98,7 +98,7 @@ impl Error {
             (None, _, None) => root_cause(error),
         };
         match status {
-            _ if text.contains(METADATA_TOKEN_PATH) => {
+            None | Some(400..=428) if text.contains(METADATA_TOKEN_PATH) => {
                 let reason = "there are no credentials in the environment, in ~/.aws/credentials, or from the machine's role";
                 Error::Denied { action, url, reason: reason.to_owned() }
             }
