@@ -113,7 +113,7 @@ async fn wait_for_drainers(context: &SharedContext) {
         let error = "the archive does not have all binlogs yet".to_owned();
         *context.drain.status.lock() =
             Some(DrainStatus { until: final_ts.raw(), error, ..DrainStatus::default() });
-        context.archive.finish(final_ts).await;
+        context.archive.finish().await;
     }
 }
 

@@ -15,8 +15,6 @@ use crate::run_time::RunTime;
 /// The delay before the first GC. It avoids the busy time after startup, but a pump that restarts often still runs GC.
 const FIRST_RUN_AFTER: Duration = Duration::from_secs(90);
 const GC_INTERVAL: Duration = Duration::from_secs(3600);
-/// How long the store keeps the schema history of an archive that is turned off: a year.
-const ARCHIVE_PAUSE_MILLIS: u64 = 365 * 24 * 3_600_000;
 
 /// What one run of GC deletes.
 #[derive(Debug, PartialEq)]
@@ -137,7 +135,7 @@ async fn delete_old_binlogs(context: &SharedContext) {
     // If GC purges unread records, it records a gap that starts at the lowest checkpoint.
     let lowest_checkpoint = plan.losing_drainers.iter().map(checkpoint).min();
     let (store, target) = (context.store.clone(), plan.target);
-    let (history, has_archive) = (context.history.clone(), context.settings.archive.is_some());
+    let history = context.history.clone();
     let delete = move || {
         let records_before = estimated_records(&store);
         let safe_point = match lowest_checkpoint {
@@ -147,13 +145,7 @@ async fn delete_old_binlogs(context: &SharedContext) {
         let deleted = records_before.saturating_sub(estimated_records(&store));
         // Keep the schema versions that the remaining records and the unresolved prewrites need.
         let oldest = store.oldest_unresolved().map_or(CommitTs::MAX, |start_ts| start_ts.ts().into());
-        // The archive gets the whole schema history from the store, also if it is turned on again later.
-        let may_continue = |range: &Range| {
-            has_archive || range.through.ts() > safe_point.ts().minus_millis(ARCHIVE_PAUSE_MILLIS)
-        };
-        let archived =
-            history.archived_range().or_else(|| history.last_archived_range()).filter(may_continue);
-        let oldest = archived.map_or(oldest, |range| range.after.min(oldest));
+        let oldest = oldest.min(history.schema_needed_after());
         let entries = schema::gc_history(&store, schema_safe_point(safe_point.min(oldest)))?;
         Ok::<_, binlog_storage::Error>((safe_point, deleted, entries))
     };

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use binlog_cluster::{NodeKind, NodeState};
-use binlog_types::KnownPumps;
+use binlog_types::{KnownPumps, Ts};
 
 use crate::context::SharedContext;
 use crate::error::Error;
@@ -18,10 +18,13 @@ pub(crate) async fn run(context: SharedContext) {
     let mut polls = 0;
     loop {
         // The heartbeat already logs an error if the registry cannot be reached.
-        if let Err(error) = record_pumps(&context, polls % RENEW_EVERY == 0).await {
-            tracing::debug!(%error, "cannot record the other pumps of the cluster; trying again");
+        match record_pumps(&context, polls % RENEW_EVERY == 0).await {
+            Ok(true) => polls += 1,
+            Ok(false) => {}
+            Err(error) => {
+                tracing::debug!(%error, "cannot record the other pumps of the cluster; trying again")
+            }
         }
-        polls += 1;
         tokio::select! {
             () = context.stop.cancelled() => return,
             () = tokio::time::sleep(POLL_INTERVAL) => {}
@@ -29,29 +32,38 @@ pub(crate) async fn run(context: SharedContext) {
     }
 }
 
-async fn record_pumps(context: &SharedContext, renews_times: bool) -> Result<(), Error> {
+/// Returns `false` if the oracle does not answer.
+async fn record_pumps(context: &SharedContext, renews_times: bool) -> Result<bool, Error> {
     let nodes = context
         .registry
         .list_readable(NodeKind::Pump)
         .await
         .map_err(Error::cluster("cannot list the pumps"))?;
-    let Ok(now) = context.time.now().await else { return Ok(()) };
-    let store = context.store.clone();
+    let Ok(now) = context.time.now().await else { return Ok(false) };
+    let (store, history) = (context.store.clone(), context.history.clone());
     let own_id = context.node.id().clone();
     let written = tokio::task::spawn_blocking(move || {
         let bytes = store.get_meta(KnownPumps::STORE_KEY)?;
         let mut pumps = bytes.as_deref().and_then(KnownPumps::from_bytes).unwrap_or_default();
         let mut changed = false;
         for node in nodes {
-            if node.node_id != own_id && node.state != NodeState::Offline {
-                changed |= renews_times || !pumps.iter().any(|(known, _)| *known == node.node_id);
+            let is_known = pumps.iter().any(|(known, _)| *known == node.node_id);
+            if node.state == NodeState::Offline && is_known {
+                changed |= renews_times;
+                pumps.mark_seen(node.node_id, Ts::new(u64::try_from(node.update_ts).unwrap_or(0)));
+            } else if node.node_id != own_id && node.state != NodeState::Offline {
+                changed |= renews_times || !is_known;
                 pumps.mark_seen(node.node_id, now);
             }
         }
-        if changed { store.put_meta(KnownPumps::STORE_KEY, &pumps.to_bytes()) } else { Ok(()) }
+        if !changed {
+            return Ok(());
+        }
+        store.put_meta(KnownPumps::STORE_KEY, &pumps.to_bytes())?;
+        history.set_peers_polled_at(now.into())
     });
     match written.await {
-        Ok(written) => written.map_err(Error::store("record the other pumps")),
+        Ok(written) => written.map(|()| true).map_err(Error::store("record the other pumps")),
         Err(panic) => Err(Error::system("record the other pumps")(std::io::Error::other(panic))),
     }
 }

@@ -107,10 +107,6 @@ async fn start_unless_shutdown(config: Config, shutdown: impl Future<Output = ()
         store = open_store_for_source(&data_dir, &settings, options, &cluster_access) => store?,
         () = &mut shutdown => return Err(Error::Interrupted),
     };
-    let (history, first_connection) = tokio::select! {
-        opened = uploads::open(&store, &data_dir, &settings) => opened?,
-        () = &mut shutdown => return Err(Error::Interrupted),
-    };
     let stop = CancellationToken::new();
     let time = time_source(&cluster_access, &store, &node_id, &settings, &clock, stop.clone())?;
     let now = tokio::select! {
@@ -118,6 +114,10 @@ async fn start_unless_shutdown(config: Config, shutdown: impl Future<Output = ()
             oracle::OracleError::Remote(cause) => Error::Cluster { action: FIRST_TSO_ACTION, cause },
             other => Error::Config(format!("{FIRST_TSO_ACTION}: {other}")),
         })?,
+        () = &mut shutdown => return Err(Error::Interrupted),
+    };
+    let (history, first_connection) = tokio::select! {
+        opened = uploads::open(&store, &data_dir, &settings, now.into()) => opened?,
         () = &mut shutdown => return Err(Error::Interrupted),
     };
     let holder = LeaseHolder {

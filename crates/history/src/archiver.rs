@@ -6,7 +6,7 @@ use std::sync::Arc;
 use binlog_bucket::{Bucket, WriterLock};
 use binlog_types::{CommitTs, Gap, GapReason, KnownPumps, Range};
 
-use crate::catalog::{Catalog, Listed};
+use crate::catalog::{self, Catalog, Listed};
 use crate::history::SharedArchive;
 use crate::manifest::{FORMAT, Manifest, SchemaFile};
 use crate::names::{Kind, Name};
@@ -15,7 +15,7 @@ use crate::snapshot::NOT_ARCHIVED;
 use crate::{Error, History, cleanup};
 
 /// Limits how long one call deletes objects.
-const MAX_DELETIONS: usize = 200;
+const MAX_DELETIONS: usize = 5000;
 /// Limits how long one call uploads files of the index.
 const MAX_INDEX_UPLOADS: usize = 20;
 
@@ -44,11 +44,11 @@ pub struct Archiver {
 
 impl Archiver {
     /// Locks the archive of a history, and reads what it has. From then on, the history can read it. See
-    /// [`Bucket::lock`] for `owner`.
+    /// [`Bucket::lock`] for `owner`. `started_at` is a timestamp from the start of the pump.
     ///
     /// # Errors
     /// When the history has no archive, or the bucket cannot be read or written.
-    pub fn connect(history: &History, owner: &str) -> Result<Self, Error> {
+    pub fn connect(history: &History, owner: &str, started_at: CommitTs) -> Result<Self, Error> {
         let archive = history.archive.clone().ok_or(Error::NotConnected)?;
         let lock = archive.cache.bucket.lock(owner)?;
         let store = history.store();
@@ -66,11 +66,19 @@ impl Archiver {
                     is_final: false,
                     gaps: Vec::new(),
                     peers: Default::default(),
+                    peers_polled_at: CommitTs::ZERO,
                     schema: SchemaFile::default(),
                 };
                 (manifest, Vec::new())
             }
         };
+        // A store remembers each manifest before it is uploaded. A captured store gets lost records again.
+        let known = history.last_archived_range().map_or_else(|| store.watermark(), |range| range.through);
+        if manifest.number > 0 && manifest.range.through > known && store.captured_after().is_none() {
+            let lost = Range { after: known, through: started_at.max(manifest.range.through) };
+            tracing::error!(%lost, "the archive has later binlogs than the store, so the data directory is an old copy; its missing time is a gap");
+            store.record_gap_of_other_pump(lost)?;
+        }
         let archiver = Archiver { history: history.clone(), archive, lock, manifest, objects };
         archiver.show_to_readers();
         Ok(archiver)
@@ -96,15 +104,20 @@ impl Archiver {
         range.through =
             if range.is_empty() { range.after } else { self.upload_segment(range, upload.max_bytes)? };
         // A store that was restored from a copy has gaps where the archive has none. Only a late commit makes a gap afterwards.
-        gaps.retain(|gap| {
-            gap.range.overlaps(range)
-                || gap.reason == GapReason::LateCommit && gap.range.after < range.through
+        gaps.retain_mut(|gap| {
+            if gap.reason == GapReason::OtherPump {
+                gap.range.after = gap.range.after.max(old_end);
+            }
+            let is_late = gap.reason == GapReason::LateCommit && gap.range.after < range.through;
+            is_late || !gap.range.is_empty() && gap.range.overlaps(range)
         });
         if old_end < safe_point {
             let lost = Range { after: old_end, through: safe_point };
             tracing::error!(%lost, "GC has deleted binlogs that were not archived; the archive records a gap");
             gaps.push(Gap::new(lost, NOT_ARCHIVED));
         }
+        // Read the time first. The list must be at least as new.
+        let peers_polled_at = self.history.peers_polled_at();
         let peers = store.get_meta(KnownPumps::STORE_KEY)?;
         let peers = peers.as_deref().and_then(KnownPumps::from_bytes).unwrap_or_default();
         let mut manifest = Manifest {
@@ -117,6 +130,7 @@ impl Archiver {
             begins_after: self.history.begins_after()?,
             is_final: upload.is_final && range.through >= upload.through,
             peers: peers.iter().map(|(pump, seen)| (pump.clone(), seen)).collect(),
+            peers_polled_at,
             ..self.manifest.clone()
         };
         manifest.add_gaps(gaps);
@@ -133,18 +147,16 @@ impl Archiver {
         Ok(range.through)
     }
 
-    /// Deletes some of the objects that nobody needs any more.
+    /// Deletes the objects that nobody needs any more. Also shows readers which objects somebody else has removed or put back.
     ///
     /// # Errors
     /// When the bucket fails. The archiver can still be used.
-    pub fn delete_obsolete(&mut self) -> Result<(), Error> {
-        let Some(catalog) = self.history.catalog() else { return Ok(()) };
-        for name in cleanup::obsolete_objects(&catalog).into_iter().take(MAX_DELETIONS) {
+    pub fn clean_up(&mut self) -> Result<(), Error> {
+        self.objects = catalog::list(self.bucket())?;
+        for name in cleanup::obsolete_objects(&self.show_to_readers()).into_iter().take(MAX_DELETIONS) {
             self.lock.check()?;
             self.bucket().delete(&name.to_string())?;
-            self.objects.retain(|object| object.name != name);
         }
-        self.show_to_readers();
         Ok(())
     }
 
@@ -157,9 +169,10 @@ impl Archiver {
             .fold(self.manifest.range.after, CommitTs::max)
     }
 
-    fn show_to_readers(&self) {
+    fn show_to_readers(&self) -> Arc<Catalog> {
         let catalog = Arc::new(Catalog::new(self.manifest.clone(), self.objects.clone()));
-        *self.archive.catalog.lock() = Some(catalog);
+        *self.archive.catalog.lock() = Some(Arc::clone(&catalog));
+        catalog
     }
 
     /// Returns the end of the segment.
@@ -211,7 +224,13 @@ impl Archiver {
             .ranges()
             .into_iter()
             .filter(|range| archived.contains(range.through) && !known.contains(range));
-        for range in new.take(MAX_INDEX_UPLOADS) {
+        // The index of an old copy of the store lacks records that the archive has.
+        let is_complete = |range: &Range| {
+            let is_harmless =
+                |gap: &Gap| gap.reason != GapReason::OtherPump || gap.range.after == CommitTs::ZERO;
+            self.history.store().first_gap(*range, is_harmless).is_none()
+        };
+        for range in new.filter(is_complete).take(MAX_INDEX_UPLOADS).collect::<Vec<_>>() {
             match self.upload_file(Name::of_range(Kind::Index, range), &index.path_of(range)) {
                 // The indexer has deleted it in the meantime.
                 Err(Error::File { .. } | Error::Bucket(binlog_bucket::Error::Local(_))) => {}

@@ -1,7 +1,7 @@
 //! What an archive has: its newest manifest, and the names of its objects.
 
 use binlog_bucket::Bucket;
-use binlog_types::{CommitTs, Gap, Range};
+use binlog_types::{CommitTs, Gap, GapReason, Range};
 
 use crate::Error;
 use crate::manifest::Manifest;
@@ -55,7 +55,10 @@ impl Catalog {
             }
         }
         holes.push(Range { after: position, through: range.through });
-        holes.retain(|hole| !hole.is_empty() && !manifest.gaps.iter().any(|gap| gap.range.covers(*hole)));
+        // The original's drainers stop only at gaps with a reason of this kind.
+        let explains =
+            |gap: &Gap, hole: Range| matches!(gap.reason, GapReason::Other(_)) && gap.range.covers(hole);
+        holes.retain(|hole| !hole.is_empty() && !manifest.gaps.iter().any(|gap| explains(gap, *hole)));
         let mut gaps = manifest.gaps.clone();
         gaps.extend(holes.into_iter().map(|hole| Gap::new(hole, MISSING_SEGMENT)));
         gaps.sort_by_key(|gap| gap.range.after);
@@ -73,11 +76,11 @@ impl Catalog {
     }
 }
 
-fn list(bucket: &Bucket) -> Result<Vec<Listed>, Error> {
+pub(crate) fn list(bucket: &Bucket) -> Result<Vec<Listed>, Error> {
     let objects = bucket.list()?.into_iter().filter_map(|object| {
         let name = Name::parse(&object.name);
         if name.is_none() {
-            tracing::info!(name = object.name, "ignoring an object that is no part of the archive");
+            tracing::debug!(name = object.name, "ignoring an object that is no part of the archive");
         }
         Some(Listed { name: name?, size: object.size })
     });

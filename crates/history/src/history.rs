@@ -1,5 +1,6 @@
 //! A store together with its archive.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -8,13 +9,19 @@ use binlog_index::IndexDirectory;
 use binlog_storage::Store;
 use binlog_types::{CommitTs, REGISTRATION_TS_KEY, Range};
 use parking_lot::Mutex;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use crate::cache::Cache;
 use crate::catalog::Catalog;
 use crate::{Error, Snapshot, names};
 
-/// The key under which a store remembers the range of its archive, for times when the bucket does not answer.
-const ARCHIVED_RANGE_KEY: &str = "archived-range";
+/// The key under which a store remembers the range of each archive that it has written to, by URL.
+const ARCHIVED_RANGES_KEY: &str = "archived-ranges";
+/// The key for the time at which the pump last renewed its list of the other pumps.
+const PEERS_POLLED_KEY: &str = "peers-polled-at";
+/// How long the store keeps the schema history for an archive that it no longer writes to: a year.
+const PAUSE_MILLIS: u64 = 365 * 24 * 3_600_000;
 
 /// All records of one pump. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -29,7 +36,7 @@ pub(crate) struct SharedArchive {
     pub(crate) cache: Cache,
     /// `None`: the bucket has not answered yet.
     pub(crate) catalog: Mutex<Option<Arc<Catalog>>>,
-    /// What the store remembered at the start.
+    /// The range that the store remembered at the start, for times when the bucket does not answer.
     pub(crate) remembered: Option<Range>,
 }
 
@@ -49,8 +56,8 @@ impl History {
     }
 
     pub(crate) fn with_cache(self, cache: Cache, catalog: Option<Arc<Catalog>>) -> Self {
-        let archive =
-            SharedArchive { cache, catalog: Mutex::new(catalog), remembered: self.last_archived_range() };
+        let remembered = self.remembered_ranges().remove(&cache.bucket.url().without_options());
+        let archive = SharedArchive { cache, catalog: Mutex::new(catalog), remembered };
         History { archive: Some(Arc::new(archive)), ..self }
     }
 
@@ -85,14 +92,60 @@ impl History {
         Some(self.catalog()?.manifest.range)
     }
 
-    /// The range that the store has last archived, even if it has no archive now.
+    /// The range that the store remembers for its archive. `None`: it has never written to this one.
     pub fn last_archived_range(&self) -> Option<Range> {
-        serde_json::from_slice(&self.store.get_meta(ARCHIVED_RANGE_KEY).ok()??).ok()
+        self.remembered_ranges().remove(&self.archive_url()?)
     }
 
-    pub(crate) fn remember_range(&self, range: Range) -> Result<(), Error> {
-        let bytes = serde_json::to_vec(&range).expect("a range is two numbers");
-        Ok(self.store.put_meta(ARCHIVED_RANGE_KEY, &bytes)?)
+    /// The position from which archives need the schema history. Each upload takes the whole history from the store. So this
+    /// includes archives that are turned off, because they may be turned on again.
+    pub fn schema_needed_after(&self) -> CommitTs {
+        let (url, limit) = (self.archive_url(), self.store.safe_point().ts().minus_millis(PAUSE_MILLIS));
+        let ranges = self.remembered_ranges().into_iter();
+        let needed =
+            ranges.filter(|(other, range)| Some(other) == url.as_ref() || range.through.ts() > limit);
+        needed.map(|(_, range)| range.after).min().unwrap_or(CommitTs::MAX)
+    }
+
+    fn archive_url(&self) -> Option<String> {
+        Some(self.archive.as_ref()?.cache.bucket.url().without_options())
+    }
+
+    fn remembered_ranges(&self) -> BTreeMap<String, Range> {
+        self.read_meta(ARCHIVED_RANGES_KEY)
+    }
+
+    pub(crate) fn remember_range(&self, range: Range) -> Result<(), binlog_storage::Error> {
+        let mut ranges = self.remembered_ranges();
+        ranges.extend(self.archive_url().map(|url| (url, range)));
+        self.write_meta(ARCHIVED_RANGES_KEY, &ranges)
+    }
+
+    /// When the pump last renewed its list of the other pumps. A pump with an earlier time in that list was gone by then.
+    pub fn peers_polled_at(&self) -> CommitTs {
+        let archived = self.catalog().map(|catalog| catalog.manifest.peers_polled_at);
+        archived.unwrap_or_default().max(self.read_meta(PEERS_POLLED_KEY))
+    }
+
+    /// Call this after the list is stored.
+    ///
+    /// # Errors
+    /// As [`Store::put_meta`].
+    pub fn set_peers_polled_at(&self, time: CommitTs) -> Result<(), binlog_storage::Error> {
+        self.write_meta(PEERS_POLLED_KEY, &time)
+    }
+
+    fn read_meta<T: DeserializeOwned + Default>(&self, key: &str) -> T {
+        self.store
+            .get_meta(key)
+            .ok()
+            .flatten()
+            .and_then(|bytes| serde_json::from_slice(&bytes).ok())
+            .unwrap_or_default()
+    }
+
+    fn write_meta(&self, key: &str, value: &impl Serialize) -> Result<(), binlog_storage::Error> {
+        self.store.put_meta(key, &serde_json::to_vec(value).expect("the value has only texts as keys"))
     }
 
     /// The TSO after which the pump received its first binlog. 0: not known.

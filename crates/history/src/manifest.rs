@@ -32,6 +32,8 @@ pub(crate) struct Manifest {
     pub(crate) gaps: Vec<Gap>,
     /// The other pumps, and when each was last seen.
     pub(crate) peers: BTreeMap<NodeId, Ts>,
+    /// When the pump last renewed these times.
+    pub(crate) peers_polled_at: CommitTs,
     pub(crate) schema: SchemaFile,
 }
 
@@ -76,11 +78,14 @@ impl Manifest {
         self.gaps.extend(gaps);
         self.gaps.retain(|gap| gap.range.through > self.range.after);
         // Of gaps with the same start, the longest comes first.
-        self.gaps.sort_by_key(|gap| (gap.range.after, std::cmp::Reverse(gap.range.through)));
-        self.gaps.dedup_by(|gap, earlier| earlier.range.covers(gap.range));
+        self.gaps.sort_by_cached_key(|gap| {
+            (gap.range.after, std::cmp::Reverse(gap.range.through), gap.reason.to_string())
+        });
+        self.gaps.dedup_by(|gap, earlier| earlier.reason == gap.reason && earlier.range.covers(gap.range));
         while self.gaps.len() > MAX_GAPS {
             let merge = |pair: &[Gap]| {
-                let range = Range { after: pair[0].range.after, through: pair[pair.len() - 1].range.through };
+                let through = pair[0].range.through.max(pair[pair.len() - 1].range.through);
+                let range = Range { after: pair[0].range.after, through };
                 Gap::new(range, "several gaps")
             };
             self.gaps = self.gaps.chunks(2).map(merge).collect();

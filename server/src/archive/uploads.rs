@@ -1,6 +1,7 @@
 //! Opens the archive at the start, and then uploads one segment after another.
 
 use std::path::Path;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use binlog_bucket::Bucket;
@@ -28,25 +29,30 @@ const MIN_PAUSE: Duration = Duration::from_secs(1);
 const MAX_PAUSE: Duration = Duration::from_secs(60);
 
 /// The first connection to the archive. It may still be under way.
-pub(crate) struct FirstConnection(oneshot::Receiver<Result<Archiver, binlog_history::Error>>);
+pub(crate) struct FirstConnection {
+    connection: oneshot::Receiver<Result<Archiver, binlog_history::Error>>,
+    started_at: CommitTs,
+}
 
 /// Joins the store with its archive, if it has one.
 ///
 /// # Errors
-/// When the bucket refuses the pump. A bucket that does not answer is no error.
+/// When the bucket refuses a pump that has never written to it. Any other problem only delays the uploads.
 pub(crate) async fn open(
     store: &Store,
     data_dir: &DataDir,
     settings: &Settings,
+    now: CommitTs,
 ) -> Result<(History, Option<FirstConnection>), Error> {
     let history = History::new(store.clone(), IndexDirectory::of_store(&data_dir.store_path(), store.uuid()));
     let Some(archive) = &settings.archive else { return Ok((history, None)) };
     let bucket = Bucket::open(&archive.url).map_err(|error| Error::Archive(error.into()))?;
     let history = history.with_archive(&bucket, &data_dir.empty_archive_cache()?);
+    let is_first_use = history.last_archived_range().is_none();
     let (connecting, owner) = (history.clone(), owner(data_dir.path()));
-    let mut connection = in_thread(move || Archiver::connect(&connecting, &owner));
+    let mut connection = in_thread(move || Archiver::connect(&connecting, &owner, now));
     match timeout(START_TIMEOUT, &mut connection).await {
-        Ok(Ok(Err(error))) if !error.is_transient() => return Err(Error::Archive(error)),
+        Ok(Ok(Err(error))) if is_first_use && !error.is_transient() => return Err(Error::Archive(error)),
         Ok(result) => {
             let sender;
             (sender, connection) = oneshot::channel();
@@ -54,7 +60,7 @@ pub(crate) async fn open(
         }
         Err(_) => tracing::warn!("the archive is not ready yet; the pump starts without waiting for it"),
     }
-    Ok((history, Some(FirstConnection(connection))))
+    Ok((history, Some(FirstConnection { connection, started_at: now })))
 }
 
 /// Names this pump in the archive's lock. Only one pump can run in a data directory.
@@ -95,7 +101,7 @@ async fn report_lag(context: &SharedContext) {
 }
 
 async fn upload_with_retries(context: &SharedContext, settings: &ArchiveSettings, first: FirstConnection) {
-    let (mut connection, mut pause) = (first.0, MIN_PAUSE);
+    let (FirstConnection { mut connection, started_at }, mut pause) = (first, MIN_PAUSE);
     loop {
         let before = context.history.archived_range();
         let error = match connection.await {
@@ -111,7 +117,7 @@ async fn upload_with_retries(context: &SharedContext, settings: &ArchiveSettings
         sleep(pause).await;
         pause = (2 * pause).min(MAX_PAUSE).min(settings.interval);
         let (history, owner) = (context.history.clone(), owner(&context.settings.data_dir));
-        connection = in_thread(move || Archiver::connect(&history, &owner));
+        connection = in_thread(move || Archiver::connect(&history, &owner, started_at));
     }
 }
 
@@ -126,17 +132,20 @@ async fn upload_segments(
     let control = &context.archive;
     let delay = u64::try_from(SCHEMA_DELAY.min(settings.interval).as_millis()).unwrap_or(0);
     loop {
-        let final_ts = *control.final_ts.lock();
+        let (store, is_closing) = (context.store.clone(), control.is_closing.load(Ordering::Acquire));
         let upload = Upload {
             expires_through: *control.expires_through.lock(),
-            through: final_ts.unwrap_or_else(|| context.store.watermark().ts().minus_millis(delay).into()),
+            through: store.watermark().ts().minus_millis(delay).into(),
             max_bytes: SEGMENT_BYTES,
-            is_final: final_ts.is_some(),
+            is_final: false,
         };
         let uploaded = in_thread(move || {
             // Segments that are full follow each other at once.
             while archiver.upload(upload)? < upload.through {}
-            if let Err(error) = archiver.delete_obsolete() {
+            if is_closing {
+                let last = Upload { through: store.watermark(), is_final: true, ..upload };
+                while archiver.upload(last)? < last.through {}
+            } else if let Err(error) = archiver.clean_up() {
                 tracing::warn!(%error, "cannot delete old objects of the archive");
             }
             Ok::<_, binlog_history::Error>(archiver)
@@ -148,7 +157,7 @@ async fn upload_segments(
             Err(_) => return THREAD_FAILED.to_owned(),
         };
         tracing::debug!(through = %upload.through, "uploaded to the archive");
-        if upload.is_final {
+        if is_closing {
             control.is_finished.send_replace(true);
             return std::future::pending().await;
         }

@@ -101,6 +101,14 @@ impl Scan {
         Ok(batch)
     }
 
+    /// Starts another scan of the same store or file.
+    ///
+    /// # Errors
+    /// As [`Store::scan`](crate::Store::scan).
+    pub fn again(&self, range: Range) -> Result<Scan, Error> {
+        Scan::new(Arc::clone(&self.shared), range)
+    }
+
     /// All records of the range at or below this commit_ts were returned.
     pub fn complete_through(&self) -> CommitTs {
         self.complete_through

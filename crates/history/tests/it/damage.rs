@@ -61,3 +61,13 @@ fn without_the_newest_manifest_the_one_before_counts() {
     fs::write(&pump.objects("gz")[0], "x").unwrap();
     assert!(pump.archive_alone().unwrap_err().to_string().contains("checksum does not match"));
 }
+
+#[test]
+fn a_running_pump_notices_a_removed_segment() {
+    let pump = three_segments();
+    let mut archiver = pump.connect();
+    pump.store().gc(hour(3)).unwrap();
+    fs::remove_file(&pump.objects("sst")[1]).unwrap();
+    archiver.clean_up().unwrap();
+    assert!(pump.history.snapshot().first_gap(ALL, |_| false).unwrap().range.contains(hour(2)));
+}

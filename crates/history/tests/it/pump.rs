@@ -71,7 +71,7 @@ impl Pump {
     }
 
     pub(crate) fn connect(&self) -> Archiver {
-        Archiver::connect(&self.history, "pump").unwrap()
+        Archiver::connect(&self.history, "pump", CommitTs::ZERO).unwrap()
     }
 
     /// Asks for everything up to the watermark.

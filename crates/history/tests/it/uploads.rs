@@ -24,7 +24,8 @@ fn every_range_has_what_was_written() {
         let faults =
             [S3Fault::None, S3Fault::None, S3Fault::FailEvery(4), S3Fault::LoseEvery(5), S3Fault::ReadOnly];
         pump.server.set_fault(*faults.choose(&mut rng).unwrap());
-        let connected = archiver.take().map_or_else(|| Archiver::connect(&pump.history, "pump"), Ok);
+        let connected =
+            archiver.take().map_or_else(|| Archiver::connect(&pump.history, "pump", CommitTs::ZERO), Ok);
         archiver = connected.and_then(|mut archiver| archiver.upload(upload).map(|_| archiver)).ok();
         pump.server.set_fault(S3Fault::None);
         if rng.random_bool(0.2) && archiver.take().is_some() {
@@ -105,7 +106,7 @@ fn expired_segments_are_purged_and_deleted() {
     // What the store still has does not expire.
     pump.store().gc(hour(26)).unwrap();
     archiver.upload(Upload { expires_through: hour(50), ..pump.upload() }).unwrap();
-    archiver.delete_obsolete().unwrap();
+    archiver.clean_up().unwrap();
     // Left are the last manifest of the second day, the one that was replaced less than an hour ago, and the newest two.
     assert_eq!(["sst", "json", "gz"].map(|kind| pump.objects(kind).len()), [4, 4, 2]);
     let safe_point = CommitTs::new(hour(25).raw() + 1);
@@ -125,4 +126,35 @@ fn before_the_bucket_answers_archived_binlogs_are_not_called_purged() {
     assert_eq!(restarted.safe_point(), hour(1));
     let restarted = restarted.with_archive(&bucket, &std::env::temp_dir());
     assert_eq!((restarted.safe_point(), read(&restarted, ALL)), (CommitTs::ZERO, Err(Error::NotConnected)));
+}
+
+#[test]
+fn an_old_copy_of_the_store_records_a_gap_and_does_not_hide_archived_records() {
+    let mut pump = Pump::start();
+    let mut archiver = pump.connect();
+    pump.commit(hour(1), &[10]);
+    let copied = archiver.upload(pump.upload()).unwrap();
+    let remembered = pump.store().get_meta("archived-ranges").unwrap().unwrap();
+    pump.commit(hour(2), &[10]);
+    let archived = archiver.upload(pump.upload()).unwrap();
+    drop(archiver);
+    pump.store().put_meta("archived-ranges", &remembered).unwrap();
+    let mut archiver = Archiver::connect(&pump.history, "pump", hour(3)).unwrap();
+    pump.commit(hour(4), &[10]);
+    archiver.upload(pump.upload()).unwrap();
+    let gaps = |history: &History| history.snapshot().gaps().iter().map(|gap| gap.range).collect::<Vec<_>>();
+    assert_eq!(gaps(&pump.history), [Range { after: copied, through: hour(3) }]);
+    assert_eq!(gaps(&pump.archive_alone().unwrap()), [Range { after: archived, through: hour(3) }]);
+}
+
+#[test]
+fn a_start_with_another_prefix_does_not_cost_the_schema_history() {
+    let mut pump = Pump::start();
+    pump.commit(hour(1), &[10]);
+    pump.connect().upload(pump.upload()).unwrap();
+    pump.store().gc(hour(1)).unwrap();
+    let mistyped = binlog_bucket::Bucket::open(&pump.server.url("archiv").parse().unwrap()).unwrap();
+    let other = pump.history.clone().with_archive(&mistyped, &std::env::temp_dir());
+    Archiver::connect(&other, "pump", hour(1)).unwrap().upload(pump.upload()).unwrap();
+    assert_eq!((other.safe_point(), other.schema_needed_after()), (hour(1), CommitTs::ZERO));
 }

@@ -8,7 +8,7 @@
 
 use std::collections::VecDeque;
 
-use binlog_storage::{Scan, Store};
+use binlog_storage::Scan;
 use binlog_types::{CommitTs, Fragment, Range};
 use bytes::Bytes;
 use prost::encoding::{decode_varint, encode_varint};
@@ -28,7 +28,6 @@ pub(super) type SizedFragment = (Fragment, u64);
 
 #[derive(Debug)]
 pub(super) struct Joiner {
-    store: Store,
     /// The drainer has the binlogs up to here.
     after: CommitTs,
     /// The commit_ts of the last binlog.
@@ -47,9 +46,9 @@ struct Group {
 
 impl Joiner {
     /// Creates a joiner for a drainer that is at `after`. Also returns the position after which to read the records.
-    pub(super) fn new(store: Store, after: CommitTs) -> (Self, CommitTs) {
-        let start = CommitTs::new(after.raw().saturating_sub(LOOK_BACK)).max(store.safe_point()).min(after);
-        (Joiner { store, after, last_ts: start, group: None }, start)
+    pub(super) fn new(safe_point: CommitTs, after: CommitTs) -> (Self, CommitTs) {
+        let start = CommitTs::new(after.raw().saturating_sub(LOOK_BACK)).max(safe_point).min(after);
+        (Joiner { after, last_ts: start, group: None }, start)
     }
 
     /// Converts the batch that `scan` has just returned.
@@ -67,7 +66,7 @@ impl Joiner {
                     .peek()
                     .map_or(scan.complete_through(), |next| next.commit_ts.ts().prev().into());
                 if !fragment.ddl && complete_through < fragment.commit_ts {
-                    self.begin_group(&fragment, &mut out)?;
+                    self.begin_group(&fragment, scan, &mut out)?;
                 }
             }
             if self.group.is_some() {
@@ -83,9 +82,14 @@ impl Joiner {
 
     /// Begins a binlog for `first` and the transactions that follow it with the same commit_ts. Its length comes first, so
     /// this reads them once more.
-    fn begin_group(&mut self, first: &Fragment, out: &mut Vec<SizedFragment>) -> Result<(), ReadError> {
+    fn begin_group(
+        &mut self,
+        first: &Fragment,
+        scan: &Scan,
+        out: &mut Vec<SizedFragment>,
+    ) -> Result<(), ReadError> {
         let mut scan =
-            self.store.scan(Range { after: first.commit_ts.ts().prev().into(), through: first.commit_ts })?;
+            scan.again(Range { after: first.commit_ts.ts().prev().into(), through: first.commit_ts })?;
         let mut remaining = VecDeque::new();
         'records: while scan.complete_through() < first.commit_ts {
             for record in
@@ -149,6 +153,8 @@ mod tests {
     use binlog_types::{ClusterId, NodeId, SchemaVersion, StartTs, SystemClock};
     use prost::Message as _;
 
+    use binlog_storage::Store;
+
     use super::*;
 
     /// Stores records of (commit_ts, start_ts, content) in fragments of three bytes. The content "ddl" makes a DDL.
@@ -182,7 +188,7 @@ mod tests {
     }
 
     fn binlogs(store: &Store, after: u64, batch_bytes: usize) -> Vec<String> {
-        let (mut joiner, after) = Joiner::new(store.clone(), CommitTs::new(after));
+        let (mut joiner, after) = Joiner::new(store.safe_point(), CommitTs::new(after));
         let mut scan = store.scan(Range { after, through: CommitTs::MAX }).unwrap();
         let (mut binlogs, mut payload, mut announced) = (Vec::new(), Vec::new(), 0);
         while scan.complete_through() < store.watermark() {

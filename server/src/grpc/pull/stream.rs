@@ -45,7 +45,7 @@ impl PullStream {
     pub(super) fn new(context: SharedContext, after: CommitTs, gzip: bool) -> Self {
         let watermark = context.watermark.subscribe();
         let (joiner, start) =
-            context.store.captured_after().map(|_| Joiner::new(context.store.clone(), after)).unzip();
+            context.store.captured_after().map(|_| Joiner::new(context.history.safe_point(), after)).unzip();
         PullStream {
             context,
             watermark,
