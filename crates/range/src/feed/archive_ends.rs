@@ -2,17 +2,22 @@
 //!
 //! Archives stay for months after their pumps. Without this, the first pump that left would end every range.
 
-use binlog_types::{CommitTs, NodeId, StoreUuid, Ts};
+use binlog_cluster::NodeStatus;
+use binlog_types::{CommitTs, Gap, GapReason, NodeId, StoreUuid, Ts};
 
 use super::store_dir::{End, StoreDir};
 
 /// A pump notes every five minutes which others it sees. So a pump may have run this long after the last note.
 const UNSEEN_MILLIS: u64 = 6 * 60_000;
+/// How long a pump may take from its final upload until it is offline.
+const STOPPING_MILLIS: u64 = 60_000;
 
 /// What the registry and the running pumps say.
 #[derive(Debug, Default)]
 pub(super) struct OtherPumps {
     pub(super) running: Vec<RunningPump>,
+    /// The pumps in the registry that are not offline.
+    pub(super) registered: Vec<NodeStatus>,
     /// The offline pumps, and when each was last seen. 0: not known.
     pub(super) offline: Vec<(NodeId, Ts)>,
 }
@@ -38,32 +43,69 @@ pub(super) fn find_end(
     dirs: &[StoreDir],
     others: &OtherPumps,
 ) -> Option<End> {
-    let (id, watermark) = (archive.store().node_id(), archive.store().watermark());
+    let store = archive.store();
+    let (id, watermark) = (store.node_id(), store.watermark());
+    // A replica has all records, so it is never complete after its end.
+    if store.captured_after().is_some() || others.registered.iter().any(|node| archive.is_store_of(node)) {
+        return None;
+    }
     let watermarks = dirs
         .iter()
         .map(|dir| dir.store().watermark())
         .chain(others.running.iter().map(|pump| pump.watermark));
     let newest = watermarks.max().filter(|newest| *newest > watermark)?;
-    // A replica has all records, so it is never complete after its end.
-    if archive.store().captured_after().is_some() {
-        return None;
-    }
     // Only one pump has a name at a time.
-    let starts = dirs.iter().map(|dir| (dir.store().node_id(), dir.begins_after));
+    let starts = dirs
+        .iter()
+        .filter(|dir| dir.store().uuid() != store.uuid())
+        .map(|dir| (dir.store().node_id(), dir.begins_after));
     let starts = starts.chain(others.running.iter().map(|pump| (pump.id.clone(), pump.begins_after)));
-    let successors = starts.filter(|(other, _)| *other == id).map(|(_, begins_after)| begins_after);
-    let offline =
-        others.offline.iter().filter(|(other, _)| *other == id).map(|(_, seen)| CommitTs::from(*seen));
-    // An earlier time cannot be the end of this store.
-    let later = successors.chain(offline).chain(unseen_since(&id, dirs)).filter(|time| *time >= watermark);
-    let stopped_at = if is_final { watermark } else { later.min()? };
-    Some(End { stopped_at, newest })
+    let successor =
+        starts.filter(|(other, start)| *other == id && *start >= watermark).map(|(_, start)| start).min();
+    let offline_since =
+        others.offline.iter().find(|(other, _)| *other == id).map(|(_, seen)| CommitTs::from(*seen));
+    let last_seen = dirs.iter().filter_map(|dir| seen_by(dir, &id)).max();
+    // The pump may have started again after its final upload, and not reached the bucket.
+    let stopped_through = later_by(watermark, STOPPING_MILLIS);
+    if is_final && (successor.is_some() || offline_since.max(last_seen) <= Some(stopped_through)) {
+        return Some(End { stopped_at: watermark, explains_through: stopped_through, newest });
+    }
+    let has_missed_it =
+        |seen: &CommitTs| dirs.iter().any(|dir| seen_by(dir, &id).is_some() && dir.peers_polled_at > *seen);
+    let unseen_since = last_seen.filter(has_missed_it).map(|seen| later_by(seen, UNSEEN_MILLIS));
+    let stopped_at = [successor, offline_since, unseen_since]
+        .into_iter()
+        .flatten()
+        .filter(|time| *time >= watermark)
+        .min()?;
+    Some(End { stopped_at, explains_through: stopped_at, newest })
 }
 
-/// The time since which the other pumps have no longer seen this one in the registry.
-fn unseen_since(id: &NodeId, dirs: &[StoreDir]) -> Option<CommitTs> {
-    let last_seen = |dir: &StoreDir| dir.peers.iter().find(|(peer, _)| *peer == id).map(|(_, seen)| seen);
-    let seen = dirs.iter().filter_map(last_seen).max()?;
-    let since = CommitTs::from(Ts::compose(seen.physical() + UNSEEN_MILLIS, 0));
-    dirs.iter().any(|dir| last_seen(dir).is_some() && dir.store().watermark() > since).then_some(since)
+/// When the pump of `dir` last saw the pump `id` in the registry.
+fn seen_by(dir: &StoreDir, id: &NodeId) -> Option<CommitTs> {
+    dir.peers.iter().find(|(peer, _)| *peer == id).map(|(_, seen)| seen.into())
+}
+
+fn later_by(ts: CommitTs, millis: u64) -> CommitTs {
+    Ts::compose(ts.ts().physical() + millis, 0).into()
+}
+
+/// A pump that takes over a name records a gap for the time of the earlier pumps. Removes the part of it for which their
+/// archives are read. The pump has the name `id`, and began after `start`.
+pub(super) fn unexplained_gaps(
+    mut gaps: Vec<Gap>,
+    id: &NodeId,
+    start: CommitTs,
+    dirs: &[StoreDir],
+) -> Vec<Gap> {
+    let earlier = dirs.iter().filter(|dir| dir.store().node_id() == *id && dir.begins_after < start);
+    let Some(end) = earlier.filter_map(|dir| dir.end).max_by_key(|end| end.stopped_at) else { return gaps };
+    gaps.retain_mut(|gap| {
+        if gap.reason == GapReason::OtherPump {
+            gap.range.after = gap.range.after.max(end.stopped_at);
+            return gap.range.through > end.explains_through;
+        }
+        true
+    });
+    gaps
 }

@@ -132,6 +132,7 @@ impl Pumps {
         }
         let others = OtherPumps {
             running: running.iter().map(PumpInfo::as_running).collect(),
+            registered: nodes.clone(),
             offline: offline.clone(),
         };
         let stores = stores.open_archives(others, spool_dir).await?;
@@ -193,7 +194,12 @@ impl Pumps {
 
     /// What each pump and store has.
     pub(crate) fn holdings(&self) -> Vec<Holding> {
-        self.running.iter().map(PumpInfo::holding).chain(self.stores.holdings()).collect()
+        let running = self.running.iter().map(|pump| Holding { gaps: self.gaps_of(pump), ..pump.holding() });
+        running.chain(self.stores.holdings()).collect()
+    }
+
+    fn gaps_of(&self, pump: &PumpInfo) -> Vec<Gap> {
+        self.stores.unexplained_gaps(pump.gaps.clone(), &pump.member.id, pump.begins_after)
     }
 
     /// The pumps and stores, if they capture from TiKV. Otherwise none.
@@ -322,6 +328,8 @@ impl Pumps {
         };
         if self.running.is_empty() {
             options.schema_source = Some(Arc::new(self.stores.schema_history()?));
+        } else if self.are_replicas() && self.running.iter().all(|pump| range.after < pump.begins_after) {
+            options.stored_histories = self.stores.schema_histories()?.into();
         }
         let mut stream = EventStream::open(options, members, Start::At(range.after), filter);
         if reads_stores {
@@ -422,8 +430,8 @@ impl Pumps {
                 after = after.max(pump.safe_point);
                 missing_binlogs.push(purged);
             }
-            let gaps = pump.gaps.iter();
-            missing_binlogs.extend(gaps.filter_map(|gap| find_gap(&holder, range, pump.safe_point, gap)));
+            let gaps = self.gaps_of(pump).into_iter();
+            missing_binlogs.extend(gaps.filter_map(|gap| find_gap(&holder, range, pump.safe_point, &gap)));
         }
         let absent = |(pump, seen): &(NodeId, Ts)| find_unread_pump("the registry", pump, *seen, range);
         missing_binlogs.extend(self.offline.iter().filter_map(absent));

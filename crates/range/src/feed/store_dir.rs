@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use binlog_bucket::BucketUrl;
 use binlog_cli::ReadLock;
+use binlog_cluster::NodeStatus;
 use binlog_history::{Archive, History, HistoryScan};
 use binlog_index::{IndexDirectory, ScanBatch, Selection};
 use binlog_proto::store::{ScanResponse, SchemaObject};
@@ -37,6 +38,8 @@ pub struct StoreDir {
     /// The TSO after which the pump received its first binlog. 0: not known.
     pub(super) begins_after: CommitTs,
     pub(super) peers: KnownPumps,
+    /// When the pump last renewed the times in `peers`.
+    pub(super) peers_polled_at: CommitTs,
     /// Set if the pump is known to have stopped for good.
     pub(super) end: Option<End>,
     /// `None`: only the archive is read.
@@ -48,6 +51,8 @@ pub struct StoreDir {
 pub(super) struct End {
     /// The pump has received no binlogs after this. Those between its watermark and this are lost.
     pub(super) stopped_at: CommitTs,
+    /// Up to here, the archive and its gaps account for all that happened under the pump's name.
+    pub(super) explains_through: CommitTs,
     /// The highest watermark of the other pumps.
     pub(super) newest: CommitTs,
 }
@@ -115,7 +120,15 @@ impl StoreDir {
             }
             error => error.into(),
         })?;
-        Ok(StoreDir { path, history, begins_after, peers, end: None, lock })
+        Ok(StoreDir {
+            peers_polled_at: history.peers_polled_at(),
+            path,
+            history,
+            begins_after,
+            peers,
+            end: None,
+            lock,
+        })
     }
 
     /// The store. If only the archive is read, it has no records.
@@ -126,6 +139,13 @@ impl StoreDir {
     /// Whether only the archive is read.
     pub fn is_archive(&self) -> bool {
         self.lock.is_none()
+    }
+
+    /// Whether this is the store of a pump in the registry. A pump that lost its store starts again under its name with an empty one.
+    /// Then the owner in the registry differs from the old store. Entries of the Go version of TiDB Binlog have no owner.
+    pub(super) fn is_store_of(&self, pump: &NodeStatus) -> bool {
+        self.store().node_id() == pump.node_id
+            && pump.owner().is_none_or(|uuid| uuid == self.store().uuid().to_string())
     }
 
     pub(super) fn name(&self) -> String {

@@ -8,14 +8,17 @@ use binlog_cluster::NodeStatus;
 use binlog_history::Archive;
 use binlog_index::{IndexDirectory, Selection, possible_duplicates};
 use binlog_proto::store::{ObjectKind, SchemaObject};
-use binlog_pull::{Error as PullError, FeedMember, SchemaSource, SchemaStart, unite_schemas};
+use binlog_pull::{
+    Error as PullError, FeedMember, HistoryPart, SchemaSource, SchemaStart, keep_oldest_snapshot,
+    unite_schemas,
+};
 use binlog_types::{
     ClusterId, CommitTs, Gap, JobId, NodeId, Range, SchemaVersion, SourceGap, Ts, local_time,
 };
 use futures::future::BoxFuture;
 use tempfile::TempDir;
 
-use super::archive_ends::{OtherPumps, find_end};
+use super::archive_ends::{OtherPumps, find_end, unexplained_gaps};
 use super::replicas::Replica;
 use super::store_dir::{StoreDir, find_archives};
 use crate::error::Error;
@@ -132,7 +135,13 @@ impl Stores {
 
     /// What each store has.
     pub(super) fn holdings(&self) -> impl Iterator<Item = Holding> {
-        self.dirs.iter().map(StoreDir::holding)
+        self.dirs.iter().map(|dir| {
+            let holding = dir.holding();
+            Holding {
+                gaps: self.unexplained_gaps(holding.gaps, &dir.store().node_id(), dir.begins_after),
+                ..holding
+            }
+        })
     }
 
     /// The stores with captured records.
@@ -168,8 +177,7 @@ impl Stores {
         let missing =
             unread_pumps.filter_map(|(known_by, pump, seen)| find_unread_pump(&known_by, &pump, seen, range));
         let mut missing_binlogs: Vec<MissingBinlogs> = missing.collect();
-        for dir in &self.dirs {
-            let Holding { name: holder, gaps, .. } = dir.holding();
+        for (dir, Holding { name: holder, gaps, .. }) in self.dirs.iter().zip(self.holdings()) {
             let (safe_point, watermark) = (dir.history.safe_point(), dir.store().watermark());
             if let Some(purged) = find_purged(&holder, range, safe_point) {
                 after = after.max(safe_point);
@@ -192,12 +200,14 @@ impl Stores {
         self.dirs.iter().map(|dir| dir.begins_after)
     }
 
-    /// Whether the store of this pump was given. A pump that lost its store starts again under its name with an empty one. Then the owner
-    /// in the registry differs from the old store. Entries of the Go version of TiDB Binlog have no owner.
+    /// Whether the store of this pump was given.
     pub(super) fn has_store_of(&self, pump: &NodeStatus) -> bool {
-        let is_owner =
-            |dir: &StoreDir| pump.owner().is_none_or(|uuid| uuid == dir.store().uuid().to_string());
-        self.dirs.iter().any(|dir| dir.store().node_id() == pump.node_id && is_owner(dir))
+        self.dirs.iter().any(|dir| dir.is_store_of(pump))
+    }
+
+    /// The gaps of a pump, without the time for which the archives of earlier pumps with its name are read.
+    pub(super) fn unexplained_gaps(&self, gaps: Vec<Gap>, pump: &NodeId, begins_after: CommitTs) -> Vec<Gap> {
+        unexplained_gaps(gaps, pump, begins_after, &self.dirs)
     }
 
     /// Whether the newest store of this pump is an archive whose end is known.
@@ -227,9 +237,17 @@ impl Stores {
         self.dirs.iter().map(open).collect()
     }
 
+    /// The schema history of each store.
+    pub(super) fn schema_histories(&self) -> Result<Vec<HistoryPart>, Error> {
+        self.dirs.iter().map(StoreDir::schema_history).collect()
+    }
+
     /// The schema history of all stores together.
     pub(super) fn schema_history(&self) -> Result<StoredSchema, Error> {
-        let histories = self.dirs.iter().map(StoreDir::schema_history).collect::<Result<Vec<_>, _>>()?;
+        let mut histories = self.schema_histories()?;
+        if self.replicas().next().is_some() {
+            keep_oldest_snapshot(&mut histories);
+        }
         let united = unite_schemas(histories)
             .map(|(objects, complete_version)| StoredSchema { objects, complete_version });
         united.map_err(|source| Error::ReadFailed { position: CommitTs::ZERO, source })

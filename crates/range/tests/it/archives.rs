@@ -22,10 +22,19 @@ fn archive(server: &S3Server, name: &str, minutes: std::ops::Range<u64>) {
         Store::open(&path, Options::new(ClusterId(7), NodeId::new(name).unwrap(), SystemClock::handle()))
             .unwrap();
     store.put_meta(REGISTRATION_TS_KEY, &ts(minutes.start, 0).to_be_bytes()).unwrap();
+    if minutes.start > 0 {
+        // It takes over the name from an earlier pump.
+        store
+            .record_gap_of_other_pump(Range {
+                after: CommitTs::ZERO,
+                through: CommitTs::new(ts(minutes.start, 0)),
+            })
+            .unwrap();
+    }
     let index = IndexDirectory::of_store(&path, store.uuid());
     let bucket = Bucket::open(&server.url("").parse().unwrap()).unwrap();
     let mut archiver =
-        Archiver::connect(&History::new(store, index).with_archive(&bucket, dir.path()), name).unwrap();
+        Archiver::connect(&History::new(store, index).with_archive(&bucket, dir.path()), name, end).unwrap();
     let upload = Upload { expires_through: CommitTs::ZERO, through: end, max_bytes: 40_000, is_final: false };
     while archiver.upload(upload).unwrap() < end {}
 }
@@ -69,4 +78,15 @@ async fn the_minutes_between_a_lost_disk_and_its_successor_are_a_gap() {
         count(&mut range.feed.open_reader(later, TableFilter::default()).await.unwrap()).await,
         (15, 30)
     );
+}
+
+#[tokio::test]
+async fn a_pump_that_was_lost_before_its_first_binlog_was_archived_ends_the_range() {
+    let server = S3Server::start();
+    archive(&server, "old", 0..30);
+    archive(&server, "new", 5..5);
+    let mut settings = settings_through(&[], CommitTs::new(ts(30, 0)));
+    (settings.source, settings.bounds.after) =
+        (Source::stores(vec![server.url("").into()]), CommitTs::new(ts(20, 0)));
+    assert!(matches!(CheckedRange::open(&settings).await, Err(Error::EndsAboveWatermark { .. })));
 }
