@@ -10,7 +10,7 @@ pub(crate) const SOURCE: Group = Group::new(
             "WHERE",
             "pd://HOST:PORT: all pumps that are registered in this PD. tikv://HOST:PORT, also with the address of PD: the last minutes from TiKV itself, \
              without any pump. A directory: the data of a stopped pump, an embedded cluster, or the binlog files of a \
-             drainer. s3://BUCKET/PREFIX: binlogs in a bucket. Repeat it to add the data of a dead pump to those that run.",
+             drainer. s3://BUCKET/PREFIX: the archives of pumps, or binlog files. Repeat it to add the data of a dead pump to those that run.",
         )
         .repeatable(),
         Flag::text(

@@ -90,7 +90,7 @@ const RUNNING_PUMPS: Group = Group::new(
         Flag::list(
             "from",
             "WHERE",
-            "pd://HOST:PORT: all pumps that are registered in this PD. HOST:PORT: this pump. A directory: a cluster without PD, or the data of a stopped pump.",
+            "pd://HOST:PORT: all pumps that are registered in this PD. HOST:PORT: this pump. A directory: a cluster without PD, or the data of a stopped pump. s3://BUCKET/PREFIX: the archives of pumps.",
         )
         .repeatable(),
         Flag::list("pd-urls", "URL,…", "Addresses of PD, as in -from.").repeatable(),

@@ -15,7 +15,7 @@ const MAX_SHOWN_FOLDERS: usize = 10;
 /// What a directory contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DirectoryContent {
-    /// The binlogs of a pump: its data directory, or the store in it.
+    /// The binlogs of a pump: its data directory, the store in it, or archives in a bucket.
     PumpData,
     /// A cluster without PD: this directory has the registry of its pumps.
     EmbeddedCluster,
@@ -70,6 +70,10 @@ impl DirectoryContent {
             dir.list().map_err(|error| Error::InvalidSettings(error.to_string()))?;
         if files.iter().any(|(name, _)| FileName::parse(name).is_ok()) {
             return Ok(DirectoryContent::BinlogFiles);
+        }
+        let own_name = dir.path().file_name().and_then(|name| name.to_str());
+        if directories.iter().map(String::as_str).chain(own_name).any(binlog_history::is_archive_folder) {
+            return Ok(DirectoryContent::PumpData);
         }
         let shown = directories[..directories.len().min(MAX_SHOWN_FOLDERS)].join(", ");
         let reason = match (files.is_empty(), directories.is_empty()) {

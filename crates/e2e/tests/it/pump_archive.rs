@@ -68,6 +68,9 @@ impl Cluster {
             .arg("restore")
             .arg(format!("-from={}", self.url))
             .arg(format!("-into=sqlite:{}", file.display()));
+        if !flags.iter().any(|flag| flag.starts_with("-stop")) {
+            command.arg("-before=latest");
+        }
         let downloads = tempfile::tempdir().unwrap();
         let (_, talk) =
             output_of(command.args(flags).arg("-temp-dir").arg(downloads.path()).output().unwrap())?;
@@ -97,7 +100,7 @@ async fn the_archives_are_enough_when_the_disks_are_lost() {
     cluster.pumps[0].kill9();
     std::fs::remove_dir_all(cluster.path("pump0")).unwrap();
     cluster.restore(&[]).await.unwrap();
-    let verify = Command::new(program("tools")).args(["verify", "-from", &cluster.url]).output().unwrap();
+    let verify = Command::new(program("tools")).args(["verify", "-store", &cluster.url]).output().unwrap();
     assert_eq!(output_of(verify).unwrap().0.matches(" records, ").count(), 2);
 
     // One archive alone does not pass for the whole cluster.
