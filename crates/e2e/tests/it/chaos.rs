@@ -59,7 +59,7 @@ struct Replication {
     kills: usize,
 }
 
-fn seed() -> u64 {
+pub(crate) fn seed() -> u64 {
     let seed = std::env::var("BINLOG_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or_else(rand::random);
     println!("to replay: BINLOG_SEED={seed}");
     seed

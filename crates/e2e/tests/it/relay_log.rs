@@ -11,6 +11,8 @@ use binlog_testkit::{
     Comparison, DatabaseContents, Mariadb, Process, Replayer, SqlServer, assert_same, fixtures, free_port,
     wait_until,
 };
+use rand::rngs::SmallRng;
+use rand::{Rng as _, SeedableRng as _};
 use sqlx::{AssertSqlSafe, Connection as _, MySqlConnection};
 
 use crate::change_feed::LIMIT;
@@ -90,6 +92,8 @@ async fn small_transactions_and_ddl_are_completed() {
         "SELECT 1 FROM information_schema.processlist WHERE state LIKE 'Waiting for table%'",
     );
     system.kill_drainer();
+    // With these writes, the pumps also store the watermarks that the drainer has seen.
+    replayer.run(1000..1100, Some(&system.cluster)).await.unwrap();
     (0..2).for_each(|pump| system.kill_pump(pump));
     let pd_url = system.cluster.url();
     system.cluster.stop_member(&pd_url);
@@ -154,6 +158,42 @@ async fn a_large_transaction_is_completed_or_not_begun() {
     println!("the second transaction is applied: {is_applied}");
     let expected = if is_applied { source.contents() } else { before };
     assert_same(&expected, &server.dump_all().unwrap(), &Comparison::exact());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn random_rows_and_ddl_are_completed_after_each_kill() {
+    if std::env::var_os("BINLOG_TEST_LONG").is_none() {
+        return;
+    }
+    let seed = crate::chaos::seed();
+    let mut rng = SmallRng::seed_from_u64(seed);
+    let (folder, server) = (tempfile::tempdir().unwrap(), Mariadb::start().unwrap());
+    let (_pumps, relay_dir) = (start_pumps(folder.path(), 2), folder.path().join("relay"));
+    let mut source = Source::connect(&folder.path().join("cluster"), seed).await.unwrap();
+    let flags = [&format!("-relay-log-dir={}", relay_dir.display()), "-relay-max-file-size=50000"];
+    let start = || start_drainer(folder.path(), "mysql", &to(&server), &flags);
+    let restored = Mariadb::start().unwrap();
+    for round in 0..6 {
+        for _ in 0..2 {
+            let mut drainer = start();
+            drainer.wait_for_output("replicating", LIMIT).unwrap();
+            for _ in 0..rng.random_range(10..40) {
+                source.step().await.unwrap();
+            }
+            drainer.kill9();
+        }
+        let killed_at = checkpoint(&server);
+        let point = recover(&server, &relay_dir, &no_pd());
+        println!("recovered from {killed_at:?} to {point}");
+        let cluster = format!("-cluster-dir={}", folder.path().join("cluster").display());
+        let mode = if round == 0 { "-restart" } else { "-continue" };
+        Reparo::into(&restored)
+            .run(None, &["-from-pump", &cluster, mode, &format!("-stop-tso={point}")])
+            .unwrap();
+        assert_same(&restored.dump_all().unwrap(), &server.dump_all().unwrap(), &Comparison::exact());
+    }
+    wait_for_checkpoint(&mut start(), source.last_commit(), || checkpoint(&server));
+    assert_same(&source.contents(), &server.dump_all().unwrap(), &Comparison::exact());
 }
 
 fn load(server: &SqlServer, contents: &DatabaseContents) {
