@@ -161,7 +161,7 @@ impl Config {
                 _ => "checkpoint".to_owned(),
             },
             checkpoint_destination: destination::parse_checkpoint(syncer, &env)?,
-            relay: parse_relay(&syncer.relay)?,
+            relay: parse_relay(&syncer.relay),
             loopback_marks: syncer.loopback_control.then_some(LoopbackMarks { channel: syncer.channel_id }),
             // If DDLs are skipped, the destination's columns may differ from the source's.
             skip_missing_columns: syncer.to.sync_mode == 2 || !syncer.sync_ddl || !event_rules.is_empty(),
@@ -252,17 +252,14 @@ fn positive(name: &str, value: i64) -> Result<usize, Error> {
         .ok_or_else(|| Error::Config(format!("{name} is {value}; it must be above 0")))
 }
 
-fn parse_relay(relay: &Relay) -> Result<Option<WriterOptions>, Error> {
-    if relay.log_dir.contains("://") {
-        return refuse("log-dir in [syncer.relay] must be a local directory");
-    }
+fn parse_relay(relay: &Relay) -> Option<WriterOptions> {
     let max_file_bytes = u64::try_from(relay.max_file_size).ok().filter(|bytes| *bytes > 0);
-    Ok((!relay.log_dir.is_empty()).then(|| WriterOptions {
+    (!relay.log_dir.is_empty()).then(|| WriterOptions {
         dir: PathBuf::from(&relay.log_dir),
         max_file_bytes: max_file_bytes.unwrap_or(DEFAULT_RELAY_FILE_BYTES),
         zone: TimeZone::system(),
         clock: SystemClock::handle(),
-    }))
+    })
 }
 
 fn parse_recycle_bin(text: &str) -> Result<RecycleBin, Error> {

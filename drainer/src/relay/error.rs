@@ -71,7 +71,7 @@ pub enum RelayError {
         expected: ClusterId,
     },
     /// The directory has no files.
-    #[error("{} has no relay log", dir.display())]
+    #[error("log-dir {} has no relay log", dir.display())]
     NoLog {
         /// The directory.
         dir: PathBuf,
