@@ -51,8 +51,12 @@ pub(crate) fn translate(settings: &Value, now: Ts) -> Result<Value, Error> {
     if let Some(format) = take_text(&mut settings, "format") {
         let dest_type = match format.as_str() {
             "text" => "print",
-            "sql" | "json" | "csv" => &format,
-            _ => return invalid(format!("-format {format} is not known: use text, sql, json or csv")),
+            "sql" | "json" | "csv" | "parquet" => &format,
+            _ => {
+                return invalid(format!(
+                    "-format {format} is not known: use text, sql, json, csv or parquet"
+                ));
+            }
         };
         settings.insert("dest-type".to_owned(), dest_type.into());
     }

@@ -9,13 +9,14 @@ use binlog_catalog::{ChangeKind, Chunk, Event, RowChange, Transaction};
 use binlog_range::{CheckedRange, RangeSettings};
 use binlog_types::{CommitTs, SchemaVersion, StartTs, local_time};
 
+use crate::change_output::{self, ChangeFormat, Rows};
 use crate::counts::RowCounts;
 use crate::error::Error;
 use crate::net_changes::{Image, MemoryLimits, NetChange, NetChangeBuilder, TableVersions};
 use crate::read_events::read_events;
 use crate::row_text::{change_text, values_text};
 use crate::summary::Summary;
-use crate::text::{Format, TextWriter};
+use crate::text::Format;
 use crate::undo::{FollowedTables, Loss, UndoReport, changes_unique_key};
 
 /// What to compare, and how to show it.
@@ -23,9 +24,9 @@ use crate::undo::{FollowedTables, Loss, UndoReport, changes_unique_key};
 pub struct DiffSettings {
     /// The range, and its tables.
     pub range: RangeSettings,
-    /// The output format. None: human-readable text, two lines per row.
-    pub format: Option<Format>,
-    /// A new file. Empty: stdout.
+    /// The output format.
+    pub format: ChangeFormat,
+    /// A new file; empty: stdout. For Parquet: a directory or a URL.
     pub output_path: PathBuf,
     /// Memory for rows.
     pub memory: MemoryLimits,
@@ -65,7 +66,9 @@ pub async fn diff(settings: &DiffSettings, shutdown: impl Future<Output = ()>) -
     if range.range.is_empty() {
         return Ok(report);
     }
-    let mut writer = TextWriter::open(settings.format.unwrap_or(Format::Print), &settings.output_path)?;
+    let (format, temp_dir) = (settings.format, &settings.range.spool_dir);
+    let mut writer =
+        change_output::open(format, &settings.output_path, Rows::NetChanges, range.range, temp_dir)?;
     let mut tables = FollowedTables::default();
     let mut ddl_report = UndoReport::new(range.range);
     let mut net_changes = NetChangeBuilder::new(settings.memory.clone());
@@ -87,9 +90,8 @@ pub async fn diff(settings: &DiffSettings, shutdown: impl Future<Output = ()>) -
     .await?;
     report.summary.gaps.extend_from_slice(reader.gaps());
     (report.losses, report.ddls) = (ddl_report.losses, ddl_report.ddls);
-    writer.write_header(range.range)?;
     let mut net_changes = net_changes.finish()?;
-    let passes = if matches!(settings.format, Some(Format::Sql(_))) { SQL_PASSES } else { 1 };
+    let passes = if matches!(format, ChangeFormat::Text(Format::Sql(_))) { SQL_PASSES } else { 1 };
     for pass in 0..passes {
         net_changes.for_each(|versions, net| {
             let difference = compare_images(versions, &mut tables, net);
@@ -97,18 +99,18 @@ pub async fn diff(settings: &DiffSettings, shutdown: impl Future<Output = ()>) -
                 report.add(&difference);
             }
             let Ok(Some(difference)) = difference else { return Ok(()) };
-            match settings.format {
-                None => writer.write_line(&difference.text(net)),
-                Some(Format::Sql(_)) => {
+            match format {
+                ChangeFormat::Description => writer.write_line(&difference.text(net)),
+                ChangeFormat::Text(Format::Sql(_)) => {
                     let changes =
                         difference.sql_changes().into_iter().filter(|change| sql_pass(&change.kind) == pass);
                     // All rows belong to one transaction.
                     let chunk = Chunk { before: 0, through: Some(1) };
-                    writer.write(&[transaction(range.range.through, chunk, changes.collect())])
+                    writer.write(transaction(range.range.through, chunk, changes.collect()))
                 }
-                Some(_) => {
+                ChangeFormat::Text(_) | ChangeFormat::Parquet => {
                     let changes = (0..difference.copies).map(|_| difference.change.clone()).collect();
-                    writer.write(&[transaction(net.last_commit_ts, Chunk::WHOLE, changes)])
+                    writer.write(transaction(net.last_commit_ts, Chunk::WHOLE, changes))
                 }
             }
         })?;

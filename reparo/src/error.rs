@@ -100,6 +100,9 @@ pub enum Error {
         #[source]
         source: std::io::Error,
     },
+    /// Parquet files cannot be written. The cause is boxed, because not every build has its type.
+    #[error(transparent)]
+    Parquet(Box<dyn std::error::Error + Send + Sync>),
     /// A condition cannot be used.
     #[error(transparent)]
     Condition(#[from] ConditionError),

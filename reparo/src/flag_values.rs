@@ -315,6 +315,7 @@ impl DestinationFlags {
             ("json", _) => text(Format::Json),
             ("csv", _) => text(Format::Csv),
             ("sql", _) => text(Format::Sql(dialect)),
+            ("parquet", _) => invalid("-format parquet works only with `reparo look` and `reparo diff`"),
             ("mysql" | "tidb", None) => invalid(MISSING_DATABASE),
             ("mysql" | "tidb", Some(db)) if db.host.is_empty() => invalid(MISSING_DATABASE),
             (dest_type @ ("mysql" | "tidb" | "memory"), _) if !self.dest_path.as_os_str().is_empty() => {

@@ -186,7 +186,7 @@ pub(crate) const DESTINATION: Group = Group::new(
         Flag::text(
             "format",
             "FORMAT",
-            "The form of the output: text, sql, json or csv. activity, check and actions write text or json. Default: text.",
+            "The form of the output: text, sql, json or csv. look and diff also write parquet, into the directory of -out. activity, check and actions write text or json. Default: text.",
         ),
         Flag::text(
             "out",

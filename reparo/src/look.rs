@@ -11,11 +11,11 @@ use binlog_sink::key_columns;
 use binlog_types::{ByteSize, CommitTs, Range, RecordId, TableId, local_time};
 
 use crate::change_filter::ChangeFilter;
+use crate::change_output::{self, ChangeFormat, Rows};
 use crate::condition::Condition;
 use crate::error::Error;
 use crate::read_events::read_batches;
 use crate::row_text::{change_text, values_text};
-use crate::text::{Format, TextWriter};
 
 /// The most keys of one row to look up in the index. With more keys, the reader stops filtering by key.
 const MAX_WANTED_KEYS: usize = 16;
@@ -169,9 +169,9 @@ pub(crate) fn bytes_text(bytes: ReadBytes) -> String {
 pub struct LookSettings {
     /// The range, and its tables.
     pub range: RangeSettings,
-    /// The output format. None: human-readable text, two lines per change.
-    pub format: Option<Format>,
-    /// A new file. Empty: stdout.
+    /// The output format.
+    pub format: ChangeFormat,
+    /// A new file; empty: stdout. For Parquet: a directory or a URL.
     pub output_path: PathBuf,
     /// Show only this transaction: its start_ts or commit_ts.
     pub transaction: Option<u64>,
@@ -195,9 +195,14 @@ pub async fn look(settings: &LookSettings, shutdown: impl Future<Output = ()>) -
     if range.range.is_empty() {
         return Ok(summary);
     }
-    let mut writer = TextWriter::open(format.unwrap_or(Format::Print), &settings.output_path)?;
-    writer.write_header(range.range)?;
-    let shows_ddl = filter.selects_all() && format.is_none();
+    let mut writer = change_output::open(
+        format,
+        &settings.output_path,
+        Rows::Changes,
+        range.range,
+        &settings.range.spool_dir,
+    )?;
+    let shows_ddl = filter.selects_all() && format == ChangeFormat::Description;
     let reads_everything = matches!(range.feed, RangeFeed::Files(_));
     let mut part = range.range;
     let mut handled_through: Option<RecordId> = None;
@@ -241,8 +246,8 @@ pub async fn look(settings: &LookSettings, shutdown: impl Future<Output = ()>) -
                         if !selected.is_empty() {
                             let txn = Transaction { changes: selected, ..without_changes(txn) };
                             match format {
-                                Some(_) => writer.write(&[Event::Transaction(txn)])?,
-                                None => writer.write_line(&describe_changes(&txn))?,
+                                ChangeFormat::Description => writer.write_line(&describe_changes(&txn))?,
+                                _ => writer.write(Event::Transaction(txn))?,
                             }
                         }
                     }

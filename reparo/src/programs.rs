@@ -128,6 +128,10 @@ pub(crate) const LOOK: Program = Program {
             "All orders that left a state, as JSON:",
             "reparo look -from pd://pd:2379 -table shop.orders \\\n  -where \"old.state = 'open'\" -format json",
         ),
+        (
+            "All changes of a database, for DuckDB, Spark or Trino:",
+            "reparo look -from pd://pd:2379 -db shop -format parquet -out history",
+        ),
     ],
     commands: &[],
     groups: &[

@@ -12,6 +12,7 @@ use toml::Value;
 use crate::action_log::ActionsSettings;
 use crate::activity::{ActivitySettings, parse_interval};
 use crate::backup::{self, BackupSettings};
+use crate::change_output::ChangeFormat;
 use crate::command::Command;
 use crate::common_flags;
 use crate::diff::DiffSettings;
@@ -237,7 +238,7 @@ impl Task {
             Task::Undo(settings) => settings.database.is_none() && !settings.dry_run,
             Task::Backup(settings) => !settings.dry_run,
             Task::Look(LookSettings { format, .. }) | Task::Diff(DiffSettings { format, .. }) => {
-                matches!(format, Some(Format::Sql(_)))
+                matches!(format, ChangeFormat::Text(Format::Sql(_)))
             }
             Task::Plan(_)
             | Task::CopyTables(_)
@@ -347,7 +348,7 @@ fn look(
     env: impl Fn(&str) -> Option<String>,
 ) -> Result<LookSettings, Error> {
     let (flags, changes): (LookFlags, ChangeFlags) = (read_group(values)?, read_group(values)?);
-    let format = text_format(destination, env)?;
+    let format = change_format(destination, env)?;
     let settings = LookSettings {
         range: range.range(tables)?,
         format,
@@ -393,7 +394,7 @@ fn diff(
     let memory: MemoryFlags = read_group(values)?;
     let settings = DiffSettings {
         range: range.range(tables)?,
-        format: text_format(destination, env)?,
+        format: change_format(destination, env)?,
         output_path: destination.dest_path.clone(),
         memory: memory.limits()?,
     };
@@ -405,19 +406,23 @@ fn diff(
     Ok(settings)
 }
 
-/// Returns the output format for a command that only shows changes. None: human-readable text.
-fn text_format(
+/// Returns the output format for a command that only shows changes.
+fn change_format(
     destination: &DestinationFlags,
     env: impl Fn(&str) -> Option<String>,
-) -> Result<Option<Format>, Error> {
+) -> Result<ChangeFormat, Error> {
     match destination.dest_type.as_str() {
-        "print" => Ok(None),
+        "print" => Ok(ChangeFormat::Description),
+        "parquet" if destination.dest_path.as_os_str().is_empty() => {
+            invalid("-format parquet writes many files: add -out DIR or -out s3://BUCKET/PREFIX")
+        }
+        "parquet" => Ok(ChangeFormat::Parquet),
         "json" | "csv" | "sql" => match destination.destination(env)? {
-            DestinationSettings::Text { format, .. } => Ok(Some(format)),
-            DestinationSettings::Database(_) => Ok(None),
+            DestinationSettings::Text { format, .. } => Ok(ChangeFormat::Text(format)),
+            DestinationSettings::Database(_) => Ok(ChangeFormat::Description),
         },
         other => invalid(format!(
-            "this command does not write to {other}: use -format with text, sql, json or csv"
+            "this command does not write to {other}: use -format with text, sql, json, csv or parquet"
         )),
     }
 }

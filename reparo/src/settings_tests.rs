@@ -188,6 +188,18 @@ fn reports_are_text_or_json_in_a_file() {
 }
 
 #[test]
+fn only_look_and_diff_write_parquet() {
+    for command in [Command::Look, Command::Diff] {
+        assert_eq!(refused_pumps(command, &["-format=parquet", "-out=d", "-mask=a.b.c"]), "");
+        assert!(refused_pumps(command, &["-format=parquet"]).contains("add -out DIR"));
+    }
+    let refused =
+        |command| refused_pumps(command, &["-format=parquet", "-out=d", "-start=405367742791680000"]);
+    assert!(refused(Command::Restore).contains("only with `reparo look` and `reparo diff`"));
+    assert!(refused(Command::Undo).contains("does not support parquet"));
+}
+
+#[test]
 fn hidden_columns_never_become_sql() {
     let mask = "-mask=shop.users.email,*.*.name";
     for (command, args) in [

@@ -21,6 +21,7 @@ mod live_database;
 mod object_storage;
 mod original_pumps;
 mod output_formats;
+mod parquet_output;
 mod prove;
 mod pump_archive;
 mod random_restores;

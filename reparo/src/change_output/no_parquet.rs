@@ -1,0 +1,13 @@
+//! Takes the place of `parquet.rs` in a build without the feature `parquet`.
+
+use std::path::Path;
+
+use binlog_types::Range;
+
+use super::writer::{ChangeWriter, Rows};
+use crate::error::Error;
+
+pub(super) fn open(_: &Path, _: Rows, _: Range, _: &Path) -> Result<Box<dyn ChangeWriter>, Error> {
+    let text = "this reparo cannot write Parquet: it was built without the feature parquet, as the demo is. Use a full build";
+    Err(Error::Config(text.to_owned()))
+}
