@@ -1,10 +1,10 @@
 //! The directory or the bucket that gets the files. Only one process writes there at a time.
 
 use std::fs::{self, File, TryLockError};
-use std::io::{self, Write};
-use std::path::{Path, PathBuf};
+use std::io::{self, Read as _, Write};
+use std::path::Path;
 
-use binlog_bucket::{Bucket, BucketUrl, WriterLock};
+use binlog_bucket::{BucketUrl, Location, WriterLock};
 
 use crate::error::Error;
 
@@ -13,10 +13,7 @@ pub(crate) const OWN_FOLDER: &str = "_reparo";
 
 /// Names of files are relative to the place, with `/` between folders.
 #[derive(Debug)]
-pub(crate) enum Place {
-    Directory(PathBuf),
-    Bucket(Bucket),
-}
+pub(crate) struct Place(Location);
 
 /// The right to write. It ends when it is dropped.
 #[derive(Debug)]
@@ -28,42 +25,33 @@ pub(crate) enum Lock {
 impl Place {
     /// Opens a URL, or a directory. Creates the directory if it is missing.
     pub(crate) fn open(text: &str) -> Result<Self, Error> {
-        if !binlog_bucket::is_url(text) {
-            fs::create_dir_all(text).map_err(failed("create the directory", Path::new(text)))?;
-            return Ok(Place::Directory(text.into()));
+        let path = Path::new(text);
+        if binlog_bucket::is_url(text) {
+            let url: BucketUrl = text.parse()?;
+            if url.has_key_file() {
+                return Err(Error::KeyFile { place: url.to_string() });
+            }
+        } else {
+            fs::create_dir_all(path).map_err(failed("create the directory", path))?;
         }
-        let url: BucketUrl = text.parse()?;
-        if url.has_key_file() {
-            return Err(Error::KeyFile { place: url.to_string() });
-        }
-        Ok(Place::Bucket(Bucket::open(&url)?))
+        Ok(Place(Location::new(path)?))
     }
 
     /// Returns the name of the place, for messages.
     pub(crate) fn name(&self) -> String {
-        match self {
-            Place::Directory(root) => root.display().to_string(),
-            Place::Bucket(bucket) => bucket.url().to_string(),
-        }
-    }
-
-    /// Returns the full name of a file, for messages.
-    pub(crate) fn name_of(&self, file: &str) -> String {
-        match self {
-            Place::Directory(root) => root.join(file).display().to_string(),
-            Place::Bucket(bucket) => bucket.url().join(file).to_string(),
-        }
+        self.0.path().display().to_string()
     }
 
     /// Takes the lock. This also proves the permission to write.
     pub(crate) fn lock(&self, owner: &str) -> Result<Lock, Error> {
-        let folder = match self {
-            Place::Directory(root) => root.join(OWN_FOLDER),
-            Place::Bucket(bucket) => return Ok(Lock::Object(bucket.folder(OWN_FOLDER).lock(owner)?)),
-        };
+        let folder = self.0.join(OWN_FOLDER);
+        if let Some(bucket) = folder.bucket() {
+            return Ok(Lock::Object(bucket.lock(owner)?));
+        }
+        let folder = folder.path();
         let path = folder.join("lock");
         let file =
-            fs::create_dir_all(&folder).and_then(|()| File::create(&path)).map_err(failed("write", &path))?;
+            fs::create_dir_all(folder).and_then(|()| File::create(&path)).map_err(failed("write", &path))?;
         match file.try_lock() {
             Ok(()) => Ok(Lock::File { _file: file }),
             Err(TryLockError::WouldBlock) => Err(Error::InUse { place: self.name() }),
@@ -73,10 +61,7 @@ impl Place {
 
     /// Returns the folders at the top.
     pub(crate) fn folders(&self) -> Result<Vec<String>, Error> {
-        let mut folders = match self {
-            Place::Directory(root) => entries(root)?.0,
-            Place::Bucket(bucket) => bucket.folders()?,
-        };
+        let mut folders = self.0.list().map_err(failed("read", self.0.path()))?.directories;
         // A file system has `lost+found` at its top.
         folders.retain(|folder| folder != "lost+found");
         Ok(folders)
@@ -84,24 +69,25 @@ impl Place {
 
     /// Returns the files in `folder` and in all folders below it.
     pub(crate) fn files(&self, folder: &str) -> Result<Vec<String>, Error> {
-        let (folders, files) = match self {
-            Place::Directory(root) => entries(&root.join(folder))?,
-            Place::Bucket(bucket) => {
-                (Vec::new(), bucket.folder(folder).list()?.into_iter().map(|object| object.name).collect())
-            }
-        };
-        let mut files: Vec<String> = files.iter().map(|name| format!("{folder}/{name}")).collect();
-        for below in folders {
-            files.extend(self.files(&format!("{folder}/{below}"))?);
+        let (location, full_name) = (self.0.join(folder), |name: &str| format!("{folder}/{name}"));
+        if let Some(bucket) = location.bucket() {
+            // One listing needs far fewer requests than one for each folder.
+            return Ok(bucket.list()?.iter().map(|object| full_name(&object.name)).collect());
+        }
+        let listing = location.list().map_err(failed("read", location.path()))?;
+        let mut files: Vec<String> = listing.files.iter().map(|(name, _)| full_name(name)).collect();
+        for below in &listing.directories {
+            files.extend(self.files(&full_name(below))?);
         }
         Ok(files)
     }
 
     pub(crate) fn read(&self, name: &str) -> Result<Vec<u8>, Error> {
-        match self {
-            Place::Directory(root) => fs::read(root.join(name)).map_err(failed("read", &root.join(name))),
-            Place::Bucket(bucket) => Ok(bucket.read(name)?.into()),
-        }
+        let (file, mut bytes) = (self.0.join(name), Vec::new());
+        file.open()
+            .and_then(|mut reader| reader.read_to_end(&mut bytes))
+            .map_err(failed("read", file.path()))?;
+        Ok(bytes)
     }
 
     /// Creates a file, which is complete and durable when it appears. Never replaces one.
@@ -111,26 +97,25 @@ impl Place {
         name: &str,
         write: impl FnOnce(&mut (dyn Write + Send)) -> io::Result<()>,
     ) -> Result<(), Error> {
-        let failed = |source| Error::Io { action: "write", path: self.name_of(name), source };
-        match self {
-            Place::Directory(root) => create_file(root, name, write).map_err(failed),
-            Place::Bucket(bucket) => {
-                let mut object = bucket.writer(name);
-                write(&mut object).map_err(failed)?;
-                lock.check()?;
-                Ok(object.finish()?)
-            }
-        }
+        let path = self.0.path().join(name);
+        let Some(bucket) = self.0.bucket() else {
+            return create_file(self.0.path(), name, write).map_err(failed("write", &path));
+        };
+        let mut object = bucket.writer(name);
+        write(&mut object).map_err(failed("write", &path))?;
+        lock.check()?;
+        Ok(object.finish()?)
     }
 
     pub(crate) fn delete(&self, lock: &Lock, name: &str) -> Result<(), Error> {
         lock.check()?;
-        match self {
-            Place::Directory(root) => fs::remove_file(root.join(name))
-                .and_then(|()| sync_folders(root, name))
-                .map_err(failed("delete", &root.join(name))),
-            Place::Bucket(bucket) => Ok(bucket.delete(name)?),
+        if let Some(bucket) = self.0.bucket() {
+            return Ok(bucket.delete(name)?);
         }
+        let path = self.0.path().join(name);
+        fs::remove_file(&path)
+            .and_then(|()| sync_folders(self.0.path(), name))
+            .map_err(failed("delete", &path))
     }
 }
 
@@ -145,20 +130,6 @@ impl Lock {
 
 fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
     move |source| Error::Io { action, path: path.display().to_string(), source }
-}
-
-/// Returns the names of the folders and of the files in a directory.
-fn entries(directory: &Path) -> Result<(Vec<String>, Vec<String>), Error> {
-    let read = || {
-        let (mut folders, mut files) = (Vec::new(), Vec::new());
-        for entry in fs::read_dir(directory)? {
-            let entry = entry?;
-            let names = if entry.path().is_dir() { &mut folders } else { &mut files };
-            names.push(entry.file_name().to_string_lossy().into_owned());
-        }
-        Ok((folders, files))
-    };
-    read().map_err(failed("read", directory))
 }
 
 fn create_file(

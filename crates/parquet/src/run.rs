@@ -155,7 +155,7 @@ impl State {
 
 fn read_state(place: &Place, number: u64) -> Result<State, Error> {
     let name = state_name(number);
-    let unreadable = |why| Error::UnreadableState { path: place.name_of(&name), why };
+    let unreadable = |why| Error::UnreadableState { path: format!("{}/{name}", place.name()), why };
     let state: State =
         serde_json::from_slice(&place.read(&name)?).map_err(|error| unreadable(error.to_string()))?;
     match state.format {
