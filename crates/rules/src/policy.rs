@@ -59,7 +59,13 @@ fn dependencies_keep_to_the_policy() {
         policy["bans"]["deny"].as_array().unwrap().iter().filter_map(|ban| ban["crate"].as_str()).collect();
     for package in Metadata::load().packages {
         let name = &package.name;
-        assert!(is_allowed(&package.license, &licences), "{name} has the licence {:?}", package.license);
+        let exceptions = policy["licenses"]["exceptions"].as_array().unwrap().iter();
+        let exceptions = exceptions.filter(|exception| exception["crate"].as_str() == Some(name));
+        let allowed: Vec<&str> = exceptions
+            .flat_map(|exception| texts(&exception["allow"]))
+            .chain(licences.iter().copied())
+            .collect();
+        assert!(is_allowed(&package.license, &allowed), "{name} has the licence {:?}", package.license);
         assert!(!banned.contains(&name.as_str()), "deny.toml bans {name}");
         let source = package.source.as_deref().unwrap_or_default();
         let registry = source.strip_prefix("registry+").unwrap_or(source);
