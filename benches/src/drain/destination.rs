@@ -45,6 +45,12 @@ impl Destination {
         }
     }
 
+    /// Syncs the binlog files. The drainer does so only for its next checkpoint, and the wait for that is not work.
+    pub(super) fn sync_files(&self) -> anyhow::Result<()> {
+        let Destination::BinlogFiles(dir) = self else { return Ok(()) };
+        std::fs::read_dir(dir)?.try_for_each(|entry| Ok(std::fs::File::open(entry?.path())?.sync_data()?))
+    }
+
     /// The total size of the binlog files; 0 for a database.
     pub(super) fn file_bytes(&self) -> anyhow::Result<u64> {
         let Destination::BinlogFiles(dir) = self else { return Ok(0) };

@@ -113,12 +113,11 @@ pub(crate) fn replicate(work: Work, batch: usize, destination: &Destination) -> 
             let bytes_before = destination.file_bytes()?;
             site.write_phase(phase).await?;
             let meter = PhaseMeter::start(destination.server_pid()?)?;
-            // Binlog files are synced only for a checkpoint.
-            let is_files = matches!(destination, Destination::BinlogFiles(_));
-            while if is_files { drainer.checkpoint() } else { drainer.applied_through() } < end {
+            while drainer.applied_through() < end {
                 anyhow::ensure!(meter.begun.elapsed() < PHASE_LIMIT, "stuck: {}", drainer.waits_for());
                 tokio::time::sleep(Duration::from_millis(2)).await;
             }
+            destination.sync_files()?;
             *usage = PhaseUsage { file_bytes: destination.file_bytes()? - bytes_before, ..meter.usage()? };
         }
         drainer.run_until(std::future::ready(())).await?;
