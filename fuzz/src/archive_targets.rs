@@ -1,14 +1,12 @@
 //! Fuzz targets for binlog files. No input may cause a panic, an endless loop, or a huge allocation.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use binlog_archive::{Archive, Decoder, FileName, MAGIC, RawRecord, Statement, rename_databases};
-use binlog_proto::pb_binlog;
-use binlog_types::{CommitTs, Range};
-use bytes::Bytes;
+use binlog_archive::{Archive, Decoder, FileName, MAGIC, Statement, TextSchema, rename_databases};
+use binlog_catalog::Ddl;
+use binlog_types::{CommitTs, JobId, Range, SchemaVersion, StartTs};
 use jiff::tz::TimeZone;
-use prost::Message as _;
 
 /// A target accepts any bytes.
 pub type Target = fn(&[u8]);
@@ -19,11 +17,12 @@ pub const TARGETS: [(&str, Target); 3] =
 
 /// Decodes the payload of a record.
 pub fn record(data: &[u8]) {
-    let Ok(binlog) = pb_binlog::Binlog::decode(data) else { return };
-    let record = RawRecord { offset: 0, payload: Bytes::copy_from_slice(data) };
-    for mut decoder in [Decoder::as_written(), Decoder::typed(TimeZone::UTC)] {
-        let _ = decoder.event(Path::new("f"), &record, binlog.clone());
-    }
+    read(&framed(data), &mut [Decoder::as_written(), Decoder::typed(TimeZone::UTC)]);
+}
+
+fn framed(payload: &[u8]) -> Vec<u8> {
+    let (length, checksum) = ((payload.len() as u64).to_le_bytes(), crc32c::crc32c(payload).to_le_bytes());
+    [&MAGIC.to_le_bytes()[..], &length, payload, &checksum].concat()
 }
 
 thread_local! {
@@ -34,31 +33,23 @@ thread_local! {
 /// records.
 pub fn file(data: &[u8]) {
     let _ = FileName::parse(&String::from_utf8_lossy(data));
-    let mut whole = MAGIC.to_le_bytes().to_vec();
-    whole.extend((data.len() as u64).to_le_bytes());
-    whole.extend(data);
-    whole.extend(crc32c::crc32c(data).to_le_bytes());
-    whole.extend(data);
-    DIR.with(|dir| {
-        for bytes in [data, &whole] {
-            let written = fs::create_dir_all(dir)
-                .and_then(|()| fs::write(dir.join("binlog-0000000000000000-20190101010101"), bytes));
-            if written.is_err() {
-                return;
-            }
-            let Ok(archive) = Archive::open(dir) else { continue };
-            let mut records = archive.records(Range { after: CommitTs::ZERO, through: CommitTs::MAX });
-            // Each step reads at least one byte.
-            for _ in 0..=bytes.len() {
-                match records.next() {
-                    Ok(Some(_)) => {}
-                    Ok(None) => break,
-                    Err(_) if records.skip_corrupt().is_err() => break,
-                    Err(_) => {}
-                }
-            }
+    read(data, &mut []);
+    read(&[&framed(data), data].concat(), &mut []);
+}
+
+fn read(bytes: &[u8], decoders: &mut [Decoder]) {
+    let dir = DIR.with(PathBuf::clone);
+    let path = dir.join("binlog-0000000000000000-20190101010101");
+    // Some file systems write a file to the disk at once if it replaces another.
+    let _ = fs::remove_file(&path);
+    let written = fs::create_dir_all(&dir).and_then(|()| fs::write(&path, bytes));
+    let (Ok(()), Ok(archive)) = (written, Archive::open(&dir)) else { return };
+    let mut records = archive.records(Range { after: CommitTs::ZERO, through: CommitTs::MAX });
+    while let Ok(Some(part)) = records.next_intact() {
+        for decoder in &mut *decoders {
+            let _ = decoder.events(part.clone());
         }
-    });
+    }
 }
 
 /// Parses a statement, and rewrites it.
@@ -72,4 +63,25 @@ pub fn statement(data: &[u8]) {
     let _ = statement.with_first_clause("x");
     let _ = statement.with_collations(|_, _| Some("x".to_owned()));
     let _ = rename_databases(&text, |_| Some("x".to_owned()));
+    let mut schema = TextSchema::default();
+    for query in ["CREATE TABLE d.t (a INT PRIMARY KEY, c TEXT)", &text] {
+        let _ = schema.complete_ddl(&mut text_ddl(query));
+    }
+}
+
+/// A DDL as the original drainer writes it.
+pub fn text_ddl(query: &str) -> Ddl {
+    Ddl {
+        start_ts: StartTs::ZERO,
+        commit_ts: CommitTs::new(1),
+        job_id: JobId(0),
+        job_type: 0,
+        schema: String::new(),
+        schema_version: SchemaVersion(0),
+        query: query.to_owned(),
+        user_query: String::new(),
+        zone: None,
+        changes: Vec::new(),
+        early_index_drop: false,
+    }
 }

@@ -74,7 +74,7 @@ impl SourceFlags {
 
 /// Returns the command that restores the state before `moment` into a new file. `more_flags` begins with a space, or is empty.
 pub(crate) fn restore(source: &SourceFlags, moment: CommitTs, more_flags: &str) -> String {
-    // Binlog files contain DDL in MySQL syntax, which SQLite cannot run.
+    // SQLite needs the definition of each table, which the original's binlog files may not have.
     let destination = if source.is_files {
         format!("-format sql -out before-{moment}.sql")
     } else {
@@ -129,7 +129,7 @@ mod tests {
                 .ends_with("-before 7 -table a.b -into sqlite:before-7.db")
         );
         assert!(undo(&source, moment).is_some());
-        let files = SourceFlags::new(&range(Source::Files { dir: "d".into(), time_zone: None }));
+        let files = SourceFlags::new(&range(Source::Files { dir: "d".into(), decoding: Default::default() }));
         assert!(restore(&files, moment, "").ends_with("-from d -before 7 -format sql -out before-7.sql"));
         assert_eq!(undo(&files, moment), None);
     }

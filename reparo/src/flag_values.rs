@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use binlog_bucket::Location;
 use binlog_catalog::{TableFilter, wildcard_pattern};
 use binlog_range::{
-    Bounds, BoundsSettings, ClusterAccess, RangeSettings, Renames, RequiredNames, RunningPumps, Source,
+    Bounds, BoundsSettings, ClusterAccess, FileDecoding, RangeSettings, Renames, RequiredNames, RunningPumps,
+    Source,
 };
 use binlog_sink::{Destination, MySqlDestination};
 use binlog_types::{TlsConfig, parse_zone};
@@ -134,17 +135,14 @@ impl RangeFlags {
                     "-data-dir cannot be combined with -from-pump and -from-store: give one of them",
                 );
             }
-            if self.dest_type == "sqlite" {
-                return invalid(
-                    "the binlog files of a drainer cannot be restored into SQLite, because their DDL is MySQL's text. Restore into MySQL, MariaDB or TiDB, or read from pumps",
-                );
-            }
             // Refuse a URL with credentials before anything shows it.
             Location::new(self.data_dir.as_ref()).map_err(|error| Error::Config(error.to_string()))?;
             // For `print`, keep TIMESTAMPs as stored in the files, as the original does. For other destinations,
             // convert them to the form that pumps send.
             let time_zone = (self.dest_type != "print").then(|| self.archive_zone()).transpose()?;
-            return Ok(Source::Files { dir: PathBuf::from(&self.data_dir), time_zone });
+            // SQLite cannot run the texts of the DDLs.
+            let decoding = FileDecoding { time_zone, derives_definitions: self.dest_type == "sqlite" };
+            return Ok(Source::Files { dir: PathBuf::from(&self.data_dir), decoding });
         }
         let running = match self.from_pump.as_str() {
             _ if !has_pumps && self.from_store.is_empty() => {

@@ -126,8 +126,6 @@ fn contradictions_are_refused_in_words() {
     let refused = |args: &[&str]| refusal(Command::Restore, args);
     let pump = "-from-pump=a:1";
     assert!(refused(&[pump, "-data-dir=x"]).contains("give one of them"));
-    let files = refused(&["-data-dir=x", "-dest-type=sqlite", "-dest-path=y"]);
-    assert!(files.contains("cannot be restored into SQLite"), "{files}");
     for second in ["-after-tso=5", "-full-backup=x", "-start-tso=5", "-start-datetime=x", "-restart"] {
         assert!(refused(&[pump, "-continue", second]).contains("give one of them"), "{second}");
     }

@@ -11,7 +11,7 @@ use crate::restore::run::restore;
 use crate::restore::settings::{DestinationSettings, RestoreSettings};
 
 fn print_files(dir: &std::path::Path, path: std::path::PathBuf) -> RestoreSettings {
-    let source = Source::Files { dir: dir.to_owned(), time_zone: None };
+    let source = Source::Files { dir: dir.to_owned(), decoding: Default::default() };
     let range = RangeSettings::new(source, ClusterAccess::default(), Bounds::default());
     RestoreSettings::new(range, DestinationSettings::Text { format: Format::Print, path })
 }

@@ -41,14 +41,9 @@ pub(crate) enum ValueFormat {
 }
 
 impl ValueFormat {
-    /// The form for one value whose UTC offset the file tells, in seconds.
-    pub(crate) fn with_utc_offset(&self, seconds: i32) -> Result<Self, String> {
-        Ok(match self {
-            ValueFormat::Text => ValueFormat::Text,
-            ValueFormat::Typed(_) => {
-                ValueFormat::Typed(Offset::from_seconds(seconds).map_err(|e| e.to_string())?.to_time_zone())
-            }
-        })
+    /// The form for a TIMESTAMP whose UTC offset the file tells, in seconds.
+    pub(crate) fn at_utc_offset(seconds: i32) -> Result<Self, String> {
+        Ok(ValueFormat::Typed(Offset::from_seconds(seconds).map_err(|e| e.to_string())?.to_time_zone()))
     }
 
     pub(crate) fn value(&self, column: &Column, encoded: Bytes) -> Result<Value, String> {
@@ -90,12 +85,40 @@ impl ValueFormat {
         match column.ty.tp {
             tp::NEW_DECIMAL => Ok(Value::Decimal(text.into())),
             tp::TIMESTAMP => Ok(Value::Text(to_utc(text, zone)?.into())),
-            tp::JSON => {
-                Ok(Value::Json(JsonBinary::try_from(&json::parse(text)?).map_err(|e| e.to_string())?))
-            }
+            tp::JSON => json_value(text),
             _ => Ok(Value::Text(bytes)),
         }
     }
+}
+
+/// Gives a value of a file the form that it has in events from a pump. This needs the column's whole definition.
+pub(crate) fn fit(value: Value, column: &Column) -> Result<Value, String> {
+    let ty = &column.ty;
+    Ok(match value {
+        Value::Text(bytes) | Value::Bytes(bytes) => {
+            let text = || std::str::from_utf8(&bytes).map_err(|error| error.to_string());
+            match ty.tp {
+                _ if ty.is_text() || ty.tp == tp::VECTOR_FLOAT32 => Value::Text(bytes),
+                _ if ty.is_bytes() => Value::Bytes(bytes),
+                tp::NEW_DECIMAL => Value::Decimal(text()?.into()),
+                tp::JSON => json_value(text()?)?,
+                _ => column.value_of(&bytes).map_err(|error| error.to_string())?,
+            }
+        }
+        Value::Double(number) if ty.tp == tp::FLOAT => Value::Float(number as f32),
+        Value::Int(number) if ty.is_integer() && ty.is_unsigned() => Value::UInt(number as u64),
+        Value::UInt(number) if ty.is_integer() && !ty.is_unsigned() => Value::Int(number as i64),
+        other => other,
+    })
+}
+
+/// Whether rows have no value for the column. The files have NULL there, or a value that the Go version has computed.
+pub(crate) fn is_virtual(column: &Column) -> bool {
+    column.is_generated() && !column.generated_stored
+}
+
+fn json_value(text: &str) -> Result<Value, String> {
+    Ok(Value::Json(JsonBinary::try_from(&json::parse(text)?).map_err(|e| e.to_string())?))
 }
 
 /// Converts a datetime from `zone` to UTC, and keeps its number of decimals. The zero date stays unchanged.
@@ -128,6 +151,11 @@ mod tests {
         assert_eq!(utc("2019-01-01 08:00:00.120").unwrap(), "2019-01-01 00:00:00.120");
         assert_eq!(utc("0000-00-00 00:00:00.0").unwrap(), "0000-00-00 00:00:00.0");
         assert!(utc("x").is_err());
+    }
+
+    #[test]
+    fn an_enum_without_a_definition_is_shown_as_its_number() {
+        assert_eq!(Value::Enum(2).to_text(&column(0, "a", tp::ENUM, "enum")).unwrap(), b"2");
     }
 
     #[test]

@@ -3,8 +3,8 @@
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Ddl, SchemaChange, TableKind};
 
-/// Returns the text. None: the DDL must not be in the file.
-pub(crate) fn ddl_query(ddl: &Ddl) -> Option<String> {
+/// The text that a binlog file has for a DDL. None: the DDL gets no record of its own.
+pub fn ddl_query(ddl: &Ddl) -> Option<String> {
     let DdlText { database, query, .. } = ddl_text(ddl)?;
     Some(match ddl.job_type {
         job_type::CREATE_SCHEMA => format!("{query};"),

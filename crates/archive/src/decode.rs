@@ -1,26 +1,25 @@
 //! Converts records of binlog files to events.
 
 use std::collections::{HashMap, HashSet};
-use std::path::Path;
 use std::sync::Arc;
 
 use binlog_catalog::{
-    ChangeKind, Chunk, Column, Ddl, Event, Index, IndexColumn, Row, RowChange, Table, TableRef, Transaction,
-    tp,
+    ChangeKind, Column, Ddl, Event, Index, IndexColumn, Row, RowChange, Table, TableRef, Transaction, tp,
 };
 use binlog_proto::pb_binlog::{self, ColumnFlag};
-use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, TableId};
+use binlog_types::{JobId, SchemaVersion, TableId};
 use bytes::Bytes;
 use jiff::tz::TimeZone;
 use prost::Message as _;
 
-use crate::column::{ValueFormat, column};
-use crate::{Error, Name, RawRecord, Statement, StatementEffect, Subject};
+use crate::column::{ValueFormat, column, fit, is_virtual};
+use crate::{Error, Name, Part, Statement, StatementEffect, Subject};
 
-/// Converts records of binlog files to events. These events carry less information than events from pumps:
+/// Converts records of binlog files to events. The records of our drainer give the same events as a pump. Those of the Go
+/// version carry less information:
 ///
-/// - A table has only the columns that are in the row. It has its key only if our drainer wrote the record.
-/// - start_ts and schema version are 0.
+/// - A table has only the columns that are in the row, and no key. See [`has_definition`].
+/// - The schema version is 0.
 /// - A DDL has its text, which may start with `use …`, but no schema changes.
 #[derive(Debug)]
 pub struct Decoder {
@@ -34,7 +33,7 @@ pub struct Decoder {
 const MAX_COLUMN_SETS: usize = 8;
 
 impl Decoder {
-    /// Creates a decoder that keeps values as stored, to match the output of the original reparo.
+    /// Creates a decoder that keeps the values of the Go version as stored, to match the output of the original reparo.
     pub fn as_written() -> Self {
         Self::new(ValueFormat::Text)
     }
@@ -90,88 +89,102 @@ impl Decoder {
         self.tables.clear();
     }
 
-    /// Converts a record of the file at `path`.
+    /// Converts a record. It has one event, unless early index drops come before it.
     ///
     /// # Errors
     /// [`Error::Unreadable`].
-    pub fn event(
-        &mut self,
-        path: &Path,
-        record: &RawRecord,
-        binlog: pb_binlog::Binlog,
-    ) -> Result<Event, Error> {
-        let commit_ts = CommitTs::new(binlog.commit_ts as u64);
-        let unreadable = |what: String| Error::Unreadable {
-            path: path.to_owned(),
-            offset: record.offset,
-            commit_ts,
-            what,
-        };
+    pub fn events(&mut self, part: Part) -> Result<Vec<Event>, Error> {
+        let commit_ts = part.commit_ts();
+        let Part { path, offset, binlog, start_ts, ddls, schema_version, chunk, tables, .. } = part;
+        let unreadable = |what: String| Error::Unreadable { path: path.clone(), offset, commit_ts, what };
+        let mut events: Vec<Event> = ddls.into_iter().map(Event::Ddl).collect();
         match pb_binlog::BinlogType::try_from(binlog.tp) {
             Ok(pb_binlog::BinlogType::Ddl) => {
                 let query = String::from_utf8(binlog.ddl_query.unwrap_or_default().into());
                 let query = query.map_err(|error| unreadable(format!("the DDL is not UTF-8: {error}")))?;
                 self.track_generated_columns(&query);
-                Ok(Event::Ddl(Ddl {
-                    start_ts: StartTs::ZERO,
-                    commit_ts,
-                    job_id: JobId(0),
-                    job_type: 0,
-                    schema: String::new(),
-                    schema_version: SchemaVersion(0),
-                    query,
-                    user_query: String::new(),
-                    zone: None,
-                    changes: Vec::new(),
-                    early_index_drop: false,
-                }))
+                if events.is_empty() {
+                    events.push(Event::Ddl(Ddl {
+                        start_ts,
+                        commit_ts,
+                        job_id: JobId(0),
+                        job_type: 0,
+                        schema: String::new(),
+                        schema_version: SchemaVersion(0),
+                        query,
+                        user_query: String::new(),
+                        zone: None,
+                        changes: Vec::new(),
+                        early_index_drop: false,
+                    }));
+                }
             }
             Ok(pb_binlog::BinlogType::Dml) => {
                 let has_details = binlog.has_details();
-                let events = binlog.dml_data.unwrap_or_default().events;
-                let changes = events.into_iter().map(|event| self.change(event, has_details));
-                Ok(Event::Transaction(Transaction {
-                    start_ts: StartTs::ZERO,
+                let rows = binlog.dml_data.unwrap_or_default().events.into_iter().zip(tables);
+                let changes = rows.map(|(event, table)| self.change(event, table, has_details));
+                let changes = changes.collect::<Result<_, String>>().map_err(unreadable)?;
+                events.push(Event::Transaction(Transaction {
+                    start_ts,
                     commit_ts,
-                    schema_version: SchemaVersion(0),
-                    chunk: Chunk::WHOLE,
-                    changes: changes.collect::<Result<_, String>>().map_err(unreadable)?,
-                }))
+                    schema_version,
+                    chunk,
+                    changes,
+                }));
             }
-            Err(_) => Err(unreadable(format!("unknown record type {}", binlog.tp))),
+            Err(_) => return Err(unreadable(format!("unknown record type {}", binlog.tp))),
         }
+        Ok(events)
     }
 
-    fn change(&mut self, event: pb_binlog::Event, has_details: bool) -> Result<RowChange, String> {
+    fn change(
+        &mut self,
+        event: pb_binlog::Event,
+        definition: Option<TableRef>,
+        has_details: bool,
+    ) -> Result<RowChange, String> {
         let (schema, table) = (event.schema_name.unwrap_or_default(), event.table_name.unwrap_or_default());
         let place = format!("{schema}.{table}");
         let kind = pb_binlog::EventType::try_from(event.tp)
             .map_err(|_| format!("{place}: unknown event type {}", event.tp))?;
-        let columns: Vec<pb_binlog::Column> = event
+        let entries: Vec<pb_binlog::Column> = event
             .row
             .into_iter()
             .map(|bytes| {
                 pb_binlog::Column::decode(bytes).map_err(|e| format!("{place}: cannot decode a column: {e}"))
             })
             .collect::<Result<_, String>>()?;
-        let table = self.table(schema, table, &columns, has_details)?;
-        let update = kind == pb_binlog::EventType::Update;
-        let (mut before, mut after): (Row, Row) = (Vec::new(), Vec::new());
-        for (column, pb) in table.table.columns.iter().zip(columns) {
+        let is_defined = definition.is_some();
+        let table = definition.map_or_else(|| self.table(schema, table, &entries, has_details), Ok)?;
+        let format = if is_defined { &ValueFormat::Text } else { &self.format };
+        let converts_timestamps = is_defined || has_details && matches!(format, ValueFormat::Typed(_));
+        let (update, width) = (kind == pb_binlog::EventType::Update, table.table.columns.len());
+        let (mut before, mut after): (Row, Row) =
+            (vec![None; width], vec![None; if update { width } else { 0 }]);
+        // The entries are in the order of the columns, but some may be missing.
+        let mut columns = table.table.columns.iter().enumerate();
+        for pb in entries {
+            let Some((at, column)) = columns.find(|(_, column)| column.name == pb.name) else {
+                return Err(format!("{place}: the table's definition has no column {}", pb.name));
+            };
+            if is_defined && is_virtual(column) {
+                continue;
+            }
             let read = |bytes: Option<Bytes>, utc_offset: Option<i32>| {
                 let bytes = bytes.unwrap_or_default();
-                let value = if has_details && column.ty.tp == tp::TIMESTAMP {
-                    self.format
-                        .with_utc_offset(utc_offset.unwrap_or(0))
-                        .and_then(|format| format.value(column, bytes))
-                } else {
-                    self.format.value(column, bytes)
+                let value = match utc_offset {
+                    _ if !converts_timestamps || column.ty.tp != tp::TIMESTAMP => format.value(column, bytes),
+                    Some(seconds) => {
+                        ValueFormat::at_utc_offset(seconds).and_then(|at| at.value(column, bytes))
+                    }
+                    None => ValueFormat::Text.value(column, bytes),
                 };
+                let value = if is_defined { value.and_then(|value| fit(value, column)) } else { value };
                 value.map_err(|e| format!("{place}, column {}: {e}", column.name))
             };
-            before.push(Some(read(pb.value, pb.value_utc_offset)?));
+            before[at] = Some(read(pb.value, pb.value_utc_offset)?);
             if update {
-                after.push(Some(read(pb.changed_value, pb.changed_value_utc_offset)?));
+                after[at] = Some(read(pb.changed_value, pb.changed_value_utc_offset)?);
             }
         }
         let kind = match kind {
@@ -232,6 +245,11 @@ impl Decoder {
     }
 }
 
+/// Whether a row of binlog files has the whole definition of its table, and not only the columns that are in the row.
+pub fn has_definition(change: &RowChange) -> bool {
+    change.table.table.id != TableId(0)
+}
+
 fn has_flag(column: &pb_binlog::Column, flag: ColumnFlag) -> bool {
     column.flags() & flag as u32 != 0
 }
@@ -247,10 +265,12 @@ mod tests {
     use binlog_catalog::tp;
 
     use super::*;
+    use crate::splitter::Splitter;
 
     fn event(decoder: &mut Decoder, binlog: pb_binlog::Binlog) -> Event {
-        let record = RawRecord { offset: 0, payload: Bytes::new() };
-        decoder.event(Path::new("binlog-1"), &record, binlog).unwrap()
+        let mut parts = Splitter::Small(Some(binlog.encode_to_vec().into()));
+        let part = Part::read("binlog-1".as_ref(), 0, &mut parts, &mut HashMap::new()).unwrap().unwrap();
+        decoder.events(part).unwrap().remove(0)
     }
 
     fn ddl(decoder: &mut Decoder, query: &str) {

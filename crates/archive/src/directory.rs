@@ -6,9 +6,11 @@ use binlog_bucket::Location;
 use binlog_types::{CommitTs, Gap, Range};
 
 use crate::byte_stream::open;
+use crate::part::{Definitions, Part};
 use crate::record::{ReadError, RecordReader};
-use crate::records::{commit_ts_of, read_error};
-use crate::{Error, FileName, Records};
+use crate::records::read_error;
+use crate::splitter::Splitter;
+use crate::{CorruptRecord, Error, FileName, Records};
 
 /// A binlog file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,7 +19,7 @@ pub struct FileInfo {
     pub path: PathBuf,
     /// The file's name.
     pub name: FileName,
-    /// The commit_ts of the file's first record; `None` if it has none.
+    /// The commit_ts of the file's first intact record; `None` if it has none.
     pub first: Option<CommitTs>,
 }
 
@@ -26,6 +28,9 @@ pub struct FileInfo {
 pub struct Archive {
     dir: Location,
     files: Vec<FileInfo>,
+    /// The numbers of the files that start with a corrupt record.
+    corrupt_starts: Vec<u64>,
+    spool_dir: PathBuf,
 }
 
 impl Archive {
@@ -33,21 +38,30 @@ impl Archive {
     /// record. Logs and ignores files that are not binlog files.
     ///
     /// # Errors
-    /// When the directory has no binlog file, two files have the same number, or a file starts with a corrupt
-    /// record.
+    /// When the directory has no binlog file, or two files have the same number.
     pub fn open(dir: &Path) -> Result<Self, Error> {
+        Self::open_with_spool(dir, std::env::temp_dir())
+    }
+
+    /// Like [`Archive::open`], with the directory in which readers spool large records.
+    ///
+    /// # Errors
+    /// As [`Archive::open`].
+    pub fn open_with_spool(dir: &Path, spool_dir: PathBuf) -> Result<Self, Error> {
         let dir = Location::new(dir)?;
-        let mut files = list_files_at(&dir)?;
+        let (mut files, mut corrupt_starts) = (list_files_at(&dir)?, Vec::new());
         for file in &mut files {
-            file.first = match file.name.first {
-                Some(first) => Some(first),
-                None => first_commit_ts(&dir.join(&file.name.text))?,
+            let (first, is_corrupt) = match file.name.first {
+                Some(first) => (Some(first), false),
+                None => first_commit_ts(&dir.join(&file.name.text), &spool_dir)?,
             };
+            file.first = first;
+            corrupt_starts.extend(is_corrupt.then_some(file.name.index));
         }
         if files.is_empty() {
             return Err(Error::NoFile { dir: dir.path().to_owned() });
         }
-        Ok(Archive { dir, files })
+        Ok(Archive { dir, files, corrupt_starts, spool_dir })
     }
 
     /// The directory.
@@ -71,16 +85,15 @@ impl Archive {
         let mut gaps = Vec::new();
         let mut next = 0;
         let mut before = CommitTs::ZERO;
-        for file in &self.files {
+        for (at, file) in self.files.iter().enumerate() {
             let index = file.name.index;
-            if index > next
-                && let Some(first) = file.first
-            {
+            if index > next {
                 let text = match index - 1 {
                     last if last == next => format!("file number {next} is missing"),
                     last => format!("files number {next} to {last} are missing"),
                 };
-                let through = first.ts().prev().into();
+                let next_record = self.files.iter().skip(at).find_map(|file| file.first);
+                let through = next_record.map_or(CommitTs::MAX, |first| first.ts().prev().into());
                 gaps.push(Gap::new(Range { after: before.min(through), through }, text));
             }
             next = index + 1;
@@ -91,7 +104,11 @@ impl Archive {
 
     /// Returns a reader for the records of `range`. It opens only files that may have such records.
     pub fn records(&self, range: Range) -> Records {
-        let nonempty_files: Vec<&FileInfo> = self.files.iter().filter(|f| f.first.is_some()).collect();
+        // Nothing tells the commit_ts of a corrupt record, so it may belong to any range that ends after the file before.
+        let is_corrupt = |f: &FileInfo| self.corrupt_starts.contains(&f.name.index);
+        let nonempty_files: Vec<&FileInfo> =
+            self.files.iter().filter(|f| f.first.is_some() || is_corrupt(f)).collect();
+        let last_nonempty = nonempty_files.last().map(|f| f.path.clone());
         // Start with the last file whose first record is at or before the start of the range. Earlier files
         // end before it.
         let from = nonempty_files
@@ -99,10 +116,10 @@ impl Archive {
             .rposition(|f| f.first.is_some_and(|first| first <= range.after))
             .unwrap_or(0);
         let files_in_range = nonempty_files.into_iter().skip(from);
-        let files_in_range =
-            files_in_range.take_while(|f| f.first.is_some_and(|first| first <= range.through));
-        let last_nonempty = self.files.iter().rev().find(|f| f.first.is_some()).map(|f| f.path.clone());
-        Records::new(files_in_range.map(|f| self.dir.join(&f.name.text)).collect(), range, last_nonempty)
+        let files_in_range = files_in_range
+            .take_while(|f| is_corrupt(f) || f.first.is_some_and(|first| first <= range.through));
+        let paths = files_in_range.map(|f| self.dir.join(&f.name.text)).collect();
+        Records::new(paths, range, last_nonempty, self.spool_dir.clone())
     }
 }
 
@@ -134,21 +151,32 @@ fn list_files_at(dir: &Location) -> Result<Vec<FileInfo>, Error> {
     Ok(files)
 }
 
-/// The commit_ts of a file's first record; `None` if the file is empty or has only an incomplete record.
-fn first_commit_ts(file: &Location) -> Result<Option<CommitTs>, Error> {
-    let path = file.path();
-    let bytes = open(file).map_err(|e| read_error(path, 0, CommitTs::ZERO, e.into()))?;
-    let mut reader = RecordReader::new(bytes);
-    match reader.read() {
-        Ok(None) => {
-            tracing::warn!(path = %path.display(), "the file is empty");
-            Ok(None)
+/// The commit_ts of a file's first intact record, and whether corrupt bytes come before it.
+fn first_commit_ts(file: &Location, spool_dir: &Path) -> Result<(Option<CommitTs>, bool), Error> {
+    let (path, mut is_corrupt) = (file.path(), false);
+    let mut first_record = || {
+        let mut reader = RecordReader::new(open(file)?, spool_dir.to_owned());
+        match reader.read() {
+            Err(ReadError::Corrupt(CorruptRecord::Torn { have })) if !reader.has_later_record() => {
+                tracing::warn!(path = %path.display(), bytes = have, "the file has only an incomplete record");
+                is_corrupt = true;
+                Ok(None)
+            }
+            Err(ReadError::Corrupt(_)) => {
+                is_corrupt = true;
+                reader.find_next().and_then(|_| reader.read())
+            }
+            read => read,
         }
-        Ok(Some(record)) => commit_ts_of(path, &record).map(Some),
-        Err(ReadError::Corrupt(crate::CorruptRecord::Torn { have })) if !reader.has_later_record() => {
-            tracing::warn!(path = %path.display(), bytes = have, "the file has only an incomplete record");
-            Ok(None)
+    };
+    match first_record() {
+        Ok(Some(record)) => {
+            let part =
+                Part::read(path, record.offset, &mut Splitter::new(record.payload), &mut Definitions::new())?;
+            Ok((part.map(|part| part.commit_ts()), is_corrupt))
         }
+        Ok(None) => Ok((None, is_corrupt)),
+        Err(ReadError::Corrupt(_)) => Ok((None, true)),
         Err(failure) => Err(read_error(path, 0, CommitTs::ZERO, failure)),
     }
 }

@@ -104,7 +104,7 @@ impl Statement<'_> {
 }
 
 /// The position of the first unmatched closing bracket in `words`, or `words.len()` if there is none.
-fn closing_bracket(words: &[Token<'_>]) -> usize {
+pub(crate) fn closing_bracket(words: &[Token<'_>]) -> usize {
     let mut depth = 1u32;
     let close = words.iter().position(|word| {
         match word.kind {
@@ -230,7 +230,7 @@ fn recover_effect(parser: &mut Parser<'_>) -> Option<StatementEffect> {
 }
 
 /// Splits the list of changes in an ALTER TABLE at its commas.
-fn split_at_commas<'a>(words: &'a [Token<'a>]) -> Vec<&'a [Token<'a>]> {
+pub(crate) fn split_at_commas<'a>(words: &'a [Token<'a>]) -> Vec<&'a [Token<'a>]> {
     let mut depth = 0u32;
     words
         .split(|word| {

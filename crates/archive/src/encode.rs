@@ -3,10 +3,12 @@
 //! This writes the protobuf fields directly. Building messages would allocate several times for each value.
 
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::mem;
 use std::sync::Arc;
 
 use binlog_catalog::codec::{Datum, PackedTime};
-use binlog_catalog::{ChangeKind, Column, RowChange, TableRef, TimeKind, Value};
+use binlog_catalog::{ChangeKind, Column, Ddl, RowChange, TableRef, TimeKind, Transaction, Value};
 use binlog_proto::pb_binlog::{self, BinlogType, ColumnFlag, EventType};
 use binlog_types::{CommitTs, TableId};
 use jiff::Timestamp;
@@ -14,7 +16,10 @@ use jiff::tz::TimeZone;
 use prost::Message as _;
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, sint32};
 
-const BINLOG_DML_DATA: u32 = 3;
+use crate::DdlDetails;
+use crate::record_details::{RecordDetails, RowDetails};
+
+pub(crate) const BINLOG_DML_DATA: u32 = 3;
 const DML_DATA_EVENTS: u32 = 1;
 const EVENT_TYPE: u32 = 3;
 const EVENT_ROW: u32 = 4;
@@ -26,7 +31,12 @@ const COLUMN_CHANGED_VALUE: (u32, u32) = (5, 102);
 pub(crate) struct Encoder {
     /// The time zone in which TIMESTAMPs are written.
     zone: TimeZone,
+    /// The tables that the file with the number `file_index` has defined.
     layouts: HashMap<TableId, Layout>,
+    file_index: u64,
+    /// The early index drops for the next record. They get no record of their own, because a restarted drainer may
+    /// produce other ones, and the writer recognises the records that it has written by counting them.
+    early_index_drops: Vec<DdlDetails>,
 }
 
 /// The fields that are the same in all rows of a table, already encoded.
@@ -35,37 +45,81 @@ struct Layout {
     table: TableRef,
     names: Vec<u8>,
     columns: Vec<Vec<u8>>,
+    details: Vec<u8>,
 }
 
 impl Encoder {
     pub(crate) fn new(zone: TimeZone) -> Self {
-        Encoder { zone, layouts: HashMap::new() }
+        Encoder { zone, layouts: HashMap::new(), file_index: 0, early_index_drops: Vec::new() }
+    }
+
+    /// Defines each table again before its next row.
+    pub(crate) fn forget_tables(&mut self) {
+        self.layouts.clear();
+    }
+
+    pub(crate) fn add_early_index_drop(&mut self, ddl: &Ddl) {
+        self.early_index_drops.push(ddl.into());
     }
 
     /// Appends the whole payload of a DDL.
-    pub(crate) fn ddl(&mut self, commit_ts: CommitTs, query: String, out: &mut Vec<u8>) {
-        self.layouts.clear();
+    pub(crate) fn ddl(&mut self, ddl: &Ddl, query: String, out: &mut Vec<u8>) {
         let ddl_query = Some(query.into());
-        out.extend(pb_binlog::Binlog { ddl_query, ..head(BinlogType::Ddl, commit_ts) }.encode_to_vec());
+        out.extend(pb_binlog::Binlog { ddl_query, ..head(BinlogType::Ddl, ddl.commit_ts) }.encode_to_vec());
+        let ddls = self.early_index_drops.drain(..).chain([DdlDetails::from(ddl)]).collect();
+        out.extend(
+            RecordDetails { start_ts: ddl.start_ts.raw(), ddls, ..RecordDetails::default() }.encode_to_vec(),
+        );
     }
 
-    /// Appends the start of the payload of a transaction.
-    pub(crate) fn transaction_start(commit_ts: CommitTs, out: &mut Vec<u8>) {
-        out.extend(head(BinlogType::Dml, commit_ts).encode_to_vec());
+    /// Appends the start of the payload of a transaction, for the file with the number `file_index`.
+    pub(crate) fn transaction_start(
+        &mut self,
+        transaction: &Transaction,
+        file_index: u64,
+        out: &mut Vec<u8>,
+    ) {
+        if mem::replace(&mut self.file_index, file_index) != file_index {
+            self.forget_tables();
+        }
+        let details = RecordDetails {
+            start_ts: transaction.start_ts.raw(),
+            schema_version: transaction.schema_version.0,
+            ddls: mem::take(&mut self.early_index_drops),
+            ..RecordDetails::default()
+        };
+        out.extend(head(BinlogType::Dml, transaction.commit_ts).encode_to_vec());
+        out.extend(details.encode_to_vec());
     }
 
     /// Appends row changes to the payload of a transaction. Protobuf merges the results of several calls.
     pub(crate) fn changes(&mut self, changes: &[RowChange], out: &mut Vec<u8>) {
-        put_nested(BINLOG_DML_DATA, out, |out| {
-            for RowChange { table, kind } in changes {
-                let layout = self.layouts.entry(table.table.id).or_insert_with(|| Layout::new(table));
-                if !Arc::ptr_eq(&layout.table.table, &table.table) || layout.table.schema != table.schema {
-                    *layout = Layout::new(table);
+        for changes in changes.chunk_by(|a, b| is_same(&a.table, &b.table)) {
+            let Some(RowChange { table, .. }) = changes.first() else { continue };
+            let layout = match self.layouts.entry(table.table.id) {
+                Entry::Occupied(known) if is_same(&known.get().table, table) => known.into_mut(),
+                entry => {
+                    let details = RecordDetails { tables: vec![table.into()], ..RecordDetails::default() };
+                    out.extend(details.encode_to_vec());
+                    entry.insert_entry(Layout::new(table)).into_mut()
                 }
-                put_nested(DML_DATA_EVENTS, out, |out| layout.put_event(kind, &self.zone, out));
-            }
-        });
+            };
+            put_nested(BINLOG_DML_DATA, out, |out| {
+                for RowChange { kind, .. } in changes {
+                    put_nested(DML_DATA_EVENTS, out, |out| layout.put_event(kind, &self.zone, out));
+                }
+            });
+        }
     }
+
+    /// Appends the note that the transaction continues in the next record.
+    pub(crate) fn continuation(out: &mut Vec<u8>) {
+        out.extend(RecordDetails::continuation().encode_to_vec());
+    }
+}
+
+fn is_same(a: &TableRef, b: &TableRef) -> bool {
+    a.schema == b.schema && (Arc::ptr_eq(&a.table, &b.table) || a.table == b.table)
 }
 
 fn head(tp: BinlogType, commit_ts: CommitTs) -> pb_binlog::Binlog {
@@ -96,7 +150,7 @@ impl Layout {
         put_nested(1, &mut names, |out| out.extend(table.schema.as_bytes()));
         put_nested(2, &mut names, |out| out.extend(table.table.name.as_bytes()));
         let columns = table.table.columns.iter().enumerate().map(column).collect();
-        Layout { table: table.clone(), names, columns }
+        Layout { table: table.clone(), names, columns, details: RowDetails::of(&table.table).encode_to_vec() }
     }
 
     fn put_event(&self, kind: &ChangeKind, zone: &TimeZone, out: &mut Vec<u8>) {
@@ -106,6 +160,7 @@ impl Layout {
             ChangeKind::Delete(row) => (EventType::Delete, row, None),
         };
         out.extend(&self.names);
+        out.extend(&self.details);
         encode_key(EVENT_TYPE, WireType::Varint, out);
         encode_varint(tp as u64, out);
         let columns = self.table.table.columns.iter().zip(&self.columns).zip(row);

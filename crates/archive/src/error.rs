@@ -53,7 +53,8 @@ pub enum Error {
     },
     /// A record is corrupt.
     #[error(
-        "{path}: the record at offset {offset} is corrupt: {corruption}. Records up to commit_ts {last} are complete"
+        "{path}: the record at offset {offset} is corrupt: {corruption}. Records up to commit_ts {last} are complete. \
+         Replace the file by a good copy, or add -allow-gaps to skip the corrupt part"
     )]
     Corrupt {
         /// The file.

@@ -9,14 +9,15 @@
 //! ```
 //!
 //! A payload is a `pb_binlog.Binlog`: the row changes of a transaction, or the text of a DDL. Each row has
-//! its column names and types. The files have no table definitions and no cluster id.
+//! its column names and types. The files have no cluster id. Only those of our drainer have table definitions.
 //!
 //! - [`Writer`] appends events to the files of a directory, [`BucketWriter`] to those in a bucket.
 //! - [`Archive`] lists the files of a directory, [`FileName`] parses their names.
-//! - [`Records`] reads the records of a range in order, [`RecordReader`] those of a single file.
+//! - [`Records`] reads the records of a range in order, as [`Part`]s.
 //! - [`Decoder`] converts records to events.
 //! - [`TableDetails`] and [`DdlDetails`] are what our drainer adds to the records.
 //! - [`Statement`] and [`StatementEffect`] infer from a DDL's text what it does.
+//! - [`TextSchema`] derives table definitions from these texts.
 //! - [`framing`] and [`conventions`] are the parts that the relay log uses, too.
 //! - [`rename_databases`] changes database names in a DDL.
 
@@ -33,14 +34,21 @@ mod encode;
 mod error;
 mod file_name;
 mod json;
+mod part;
 mod record;
+mod record_details;
 mod record_file;
 mod records;
 mod rewrite;
 mod schema_details;
+mod splitter;
 mod spool;
+mod spooled_bytes;
 mod statement;
 mod tail;
+mod text_column;
+mod text_schema;
+mod text_table;
 mod uploader;
 mod writer;
 
@@ -56,20 +64,22 @@ pub mod framing {
 /// How the Go version writes columns, values and DDL, in all its formats.
 pub mod conventions {
     pub use crate::column::{column, typed_value};
-    pub use crate::ddl_query::{DdlText, ddl_text};
+    pub use crate::ddl_query::{DdlText, ddl_query, ddl_text};
     pub use crate::encode::in_zone;
 }
 
 pub use bucket_writer::{BucketWriter, UploadOptions};
 pub use databases::rename_databases;
-pub use decode::Decoder;
+pub use decode::{Decoder, has_definition};
 pub use directory::{Archive, FileInfo};
 pub use effect::StatementEffect;
 pub use error::{CorruptRecord, Error};
 pub use file_name::{FileName, InvalidFileName};
-pub use record::{MAGIC, RawRecord, RecordReader};
+pub use part::Part;
+pub use record::MAGIC;
 pub use records::{EarlyEnd, Records};
 pub use rewrite::AddedPrimaryKey;
 pub use schema_details::{DdlDetails, TableDetails};
 pub use statement::{Name, Statement, Subject};
+pub use text_schema::TextSchema;
 pub use writer::{Writer, WriterOptions};

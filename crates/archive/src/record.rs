@@ -1,10 +1,12 @@
 //! Reads the records of a binlog file.
 
 use std::io::{self, Read};
+use std::path::PathBuf;
 
 use bytes::Bytes;
 
 use crate::CorruptRecord;
+use crate::spooled_bytes::SpooledBytes;
 
 /// The first four bytes of a record, in little-endian order.
 pub const MAGIC: u32 = 0x1c1b_0504;
@@ -14,22 +16,34 @@ pub(crate) const CHECKSUM_LEN: usize = 4;
 pub const MAX_PAYLOAD: u64 = i32::MAX as u64;
 /// How many bytes to read at once. The buffer grows in these steps, so a corrupt length cannot cause a large
 /// allocation.
-const READ_BYTES: usize = 1 << 20;
+const READ_BYTES: usize = 1 << 16;
+/// A larger record is spooled.
+const MAX_BUFFERED_RECORD: usize = 16 << 20;
 
 /// A record with the right checksum.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RawRecord {
+#[derive(Debug)]
+pub(crate) struct RawRecord {
     /// The record's offset in the uncompressed file.
-    pub offset: u64,
-    /// The encoded `pb_binlog.Binlog`.
-    pub payload: Bytes,
+    pub(crate) offset: u64,
+    pub(crate) checksum: u32,
+    pub(crate) payload: Payload,
+}
+
+/// The encoded `pb_binlog.Binlog`: its start, and for a large record the rest.
+#[derive(Debug)]
+pub(crate) struct Payload {
+    pub(crate) buffered: Bytes,
+    pub(crate) spooled: SpooledBytes,
 }
 
 /// Reads records in order. After a corrupt record, it can search for the next good one.
-pub struct RecordReader<R> {
+pub(crate) struct RecordReader<R> {
     from: R,
     /// Buffered bytes of the file. The bytes before `at` are already consumed.
     buffer: Vec<u8>,
+    /// The bytes of the file that follow `buffer`.
+    spooled: SpooledBytes,
+    spool_dir: PathBuf,
     /// Offset of the next record in `buffer`.
     at: usize,
     /// Offset of the next record in the file.
@@ -57,12 +71,13 @@ impl From<io::Error> for ReadError {
 
 impl<R: Read> RecordReader<R> {
     /// Starts at the beginning of a file.
-    pub fn new(from: R) -> Self {
-        RecordReader { from, buffer: Vec::new(), at: 0, offset: 0, ended: false }
+    pub(crate) fn new(from: R, spool_dir: PathBuf) -> Self {
+        let spooled = SpooledBytes::default();
+        RecordReader { from, buffer: Vec::new(), spooled, spool_dir, at: 0, offset: 0, ended: false }
     }
 
     /// The offset of the next record.
-    pub fn offset(&self) -> u64 {
+    pub(crate) fn offset(&self) -> u64 {
         self.offset
     }
 
@@ -72,6 +87,17 @@ impl<R: Read> RecordReader<R> {
     /// # Errors
     /// When the file cannot be read, or the record is corrupt.
     pub(crate) fn read(&mut self) -> Result<Option<RawRecord>, ReadError> {
+        let Some((length, checksum)) = self.check()? else { return Ok(None) };
+        let offset = self.offset;
+        self.skip(HEADER_LEN);
+        let buffered = Bytes::copy_from_slice(self.peek(length));
+        let spooled = self.spooled.first(length - buffered.len());
+        self.skip(length + CHECKSUM_LEN);
+        Ok(Some(RawRecord { offset, checksum, payload: Payload { buffered, spooled } }))
+    }
+
+    /// Checks the next record, and stays before it. Returns the length and the checksum of its payload.
+    fn check(&mut self) -> Result<Option<(usize, u32)>, ReadError> {
         let have = self.fill(HEADER_LEN)?;
         if have == 0 {
             return Ok(None);
@@ -88,22 +114,19 @@ impl<R: Read> RecordReader<R> {
             return Err(ReadError::Corrupt(CorruptRecord::Length { length }));
         }
         let whole = HEADER_LEN + length as usize + CHECKSUM_LEN;
-        let have = self.fill(whole)?;
-        let record = self.peek(whole);
-        let (Some(payload), Some(stored)) = (
-            record.get(HEADER_LEN..whole - CHECKSUM_LEN),
-            record.get(whole - CHECKSUM_LEN..).and_then(|b| b.first_chunk::<4>()),
-        ) else {
+        let have = if whole <= MAX_BUFFERED_RECORD { self.fill(whole)? } else { self.spool(whole)? };
+        if have < whole {
             return Err(torn(have));
-        };
-        let (stored, computed) = (u32::from_le_bytes(*stored), crc32c::crc32c(payload));
-        if stored != computed {
-            return Err(ReadError::Corrupt(CorruptRecord::Checksum { stored, computed }));
         }
-        let payload = Bytes::copy_from_slice(payload);
-        let record = RawRecord { offset: self.offset, payload };
-        self.skip(whole);
-        Ok(Some(record))
+        let mut rest = self.bytes_after(HEADER_LEN);
+        let mut payload = crc32c::Crc32cReader::new(rest.by_ref().take(length));
+        io::copy(&mut payload, &mut io::sink())?;
+        let (computed, mut stored) = (payload.crc32c(), [0; CHECKSUM_LEN]);
+        rest.read_exact(&mut stored)?;
+        match u32::from_le_bytes(stored) {
+            stored if stored == computed => Ok(Some((length as usize, stored))),
+            stored => Err(ReadError::Corrupt(CorruptRecord::Checksum { stored, computed })),
+        }
     }
 
     /// Skips bytes up to the next good record, and returns its offset. Returns `None` if there is none; the
@@ -123,14 +146,8 @@ impl<R: Read> RecordReader<R> {
                 continue;
             };
             self.skip(found);
-            // Move the candidate to the start of the buffer. `read` then discards nothing, so we can rewind to 0.
-            self.discard_read();
-            let offset = self.offset;
-            match self.read() {
-                Ok(_) => {
-                    (self.at, self.offset) = (0, offset);
-                    return Ok(Some(offset));
-                }
+            match self.check() {
+                Ok(_) => return Ok(Some(self.offset)),
                 Err(ReadError::Corrupt(_)) => {}
                 Err(failure) => return Err(failure),
             }
@@ -139,8 +156,12 @@ impl<R: Read> RecordReader<R> {
 
     /// Whether an intact record follows the incomplete one that [`Self::read`] has just reported.
     pub(crate) fn has_later_record(&self) -> bool {
-        let rest = self.buffer.get(self.at + 1..).unwrap_or_default();
-        matches!(RecordReader::new(rest).find_next(), Ok(Some(_)))
+        !matches!(RecordReader::new(self.bytes_after(1), self.spool_dir.clone()).find_next(), Ok(None))
+    }
+
+    /// The buffered and spooled bytes, without the next `len`, which must be in the buffer.
+    fn bytes_after(&self, len: usize) -> io::Chain<&[u8], SpooledBytes> {
+        self.buffer.get(self.at + len..).unwrap_or_default().chain(self.spooled.clone())
     }
 
     fn peek(&self, len: usize) -> &[u8] {
@@ -149,9 +170,11 @@ impl<R: Read> RecordReader<R> {
     }
 
     fn skip(&mut self, len: usize) {
-        let len = len.min(self.buffer.len() - self.at);
-        self.at += len;
-        self.offset += len as u64;
+        let buffered = len.min(self.buffer.len() - self.at);
+        let spooled = (len - buffered).min(self.spooled.len());
+        self.at += buffered;
+        self.spooled.skip(spooled);
+        self.offset += (buffered + spooled) as u64;
     }
 
     fn discard_read(&mut self) {
@@ -164,28 +187,42 @@ impl<R: Read> RecordReader<R> {
         if self.at > READ_BYTES || self.at == self.buffer.len() {
             self.discard_read();
         }
-        while !self.ended && self.buffer.len() - self.at < len {
+        while self.buffer.len() - self.at < len && !(self.ended && self.spooled.is_empty()) {
             let from = self.buffer.len();
             self.buffer.resize(from + READ_BYTES, 0);
-            let read = match self.buffer.get_mut(from..) {
-                Some(room) => self.from.read(room),
-                None => Ok(0),
-            };
-            let read = match read {
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {
-                    self.buffer.truncate(from);
-                    continue;
-                }
-                other => other,
+            let room = &mut self.buffer[from..];
+            let read = match self.spooled.is_empty() {
+                true => read_some(&mut self.from, room),
+                false => self.spooled.read(room),
             };
             self.buffer.truncate(from + *read.as_ref().unwrap_or(&0));
-            match read {
-                Ok(0) => self.ended = true,
-                Ok(_) => {}
-                Err(error) => return Err(error.into()),
-            }
+            self.ended |= read? == 0;
         }
         Ok((self.buffer.len() - self.at).min(len))
+    }
+
+    /// Like [`Self::fill`], but spools the bytes that are not in the buffer yet.
+    fn spool(&mut self, len: usize) -> Result<usize, ReadError> {
+        let mut piece = vec![0; READ_BYTES];
+        loop {
+            let have = self.buffer.len() - self.at + self.spooled.len();
+            if have >= len || self.ended {
+                return Ok(have.min(len));
+            }
+            match read_some(&mut self.from, &mut piece[..READ_BYTES.min(len - have)])? {
+                0 => self.ended = true,
+                read => self.spooled.append(&piece[..read], &self.spool_dir)?,
+            }
+        }
+    }
+}
+
+fn read_some(from: &mut impl Read, room: &mut [u8]) -> io::Result<usize> {
+    loop {
+        match from.read(room) {
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            read => return read,
+        }
     }
 }
 
@@ -210,12 +247,27 @@ mod tests {
         out
     }
 
-    fn payloads(bytes: &[u8]) -> (Vec<Bytes>, Option<CorruptRecord>) {
-        let mut reader = RecordReader::new(bytes);
+    fn reader(bytes: &[u8]) -> RecordReader<&[u8]> {
+        RecordReader::new(bytes, std::env::temp_dir())
+    }
+
+    fn payload(record: RawRecord) -> Vec<u8> {
+        let Payload { buffered, mut spooled } = record.payload;
+        let mut payload = buffered.to_vec();
+        spooled.read_to_end(&mut payload).unwrap();
+        payload
+    }
+
+    fn next_payload(reader: &mut RecordReader<&[u8]>) -> Vec<u8> {
+        payload(reader.read().unwrap().unwrap())
+    }
+
+    fn payloads(bytes: &[u8]) -> (Vec<Vec<u8>>, Option<CorruptRecord>) {
+        let mut reader = reader(bytes);
         let mut out = Vec::new();
         loop {
             match reader.read() {
-                Ok(Some(record)) => out.push(record.payload),
+                Ok(Some(record)) => out.push(payload(record)),
                 Ok(None) => return (out, None),
                 Err(ReadError::Corrupt(corruption)) => return (out, Some(corruption)),
                 Err(ReadError::Io(error)) => panic!("{error}"),
@@ -227,7 +279,7 @@ mod tests {
     fn records_have_the_bytes_of_the_original() {
         let golden = *b"\x04\x05\x1b\x1c\x0a\0\0\0\0\0\0\0binlogtest\x1e\x0b\x05\x49";
         assert_eq!(record(b"binlogtest"), golden);
-        assert_eq!(payloads(&golden).0, [Bytes::from_static(b"binlogtest")]);
+        assert_eq!(payloads(&golden).0, [b"binlogtest"]);
     }
 
     #[test]
@@ -261,14 +313,28 @@ mod tests {
             let good = bytes.len() as u64;
             bytes.extend(record(b"good"));
             bytes.extend(record(&vec![3; READ_BYTES]));
-            let mut reader = RecordReader::new(bytes.as_slice());
+            let mut reader = reader(&bytes);
             assert!(matches!(reader.read(), Ok(Some(_))));
             assert!(matches!(reader.read(), Err(ReadError::Corrupt(_))));
             assert!(matches!(reader.find_next(), Ok(Some(found)) if found == good), "{before}, {damaged}");
-            assert!(matches!(reader.read(), Ok(Some(record)) if record.payload == "good"));
-            assert!(matches!(reader.read(), Ok(Some(record)) if record.payload.len() == READ_BYTES));
+            assert_eq!(next_payload(&mut reader), b"good");
+            assert_eq!(next_payload(&mut reader).len(), READ_BYTES);
             assert!(matches!(reader.read(), Ok(None)));
         }
+    }
+
+    #[test]
+    fn a_wrong_length_does_not_fill_the_memory_and_hides_no_records() {
+        let (large, mut first) = (vec![2; MAX_BUFFERED_RECORD], record(b"first"));
+        first[7] = 0x7f;
+        let bytes = [first, record(b"second"), record(&large), record(b"last")].concat();
+        let mut reader = reader(&bytes);
+        assert!(matches!(reader.read(), Err(ReadError::Corrupt(CorruptRecord::Torn { .. }))));
+        assert!(reader.has_later_record() && reader.find_next().unwrap().is_some());
+        for expected in [b"second".as_slice(), &large, b"last"] {
+            assert!(next_payload(&mut reader) == expected);
+        }
+        assert!(matches!(reader.read(), Ok(None)) && reader.buffer.capacity() <= 4 * READ_BYTES);
     }
 
     proptest! {
@@ -279,12 +345,11 @@ mod tests {
             bytes.extend(&junk);
             let good = bytes.len() as u64;
             bytes.extend(record(&second));
-            let mut reader = RecordReader::new(bytes.as_slice());
+            let mut reader = reader(&bytes);
             if matches!(reader.read(), Err(ReadError::Corrupt(_))) {
                 let Ok(found) = reader.find_next() else { panic!("in memory") };
                 prop_assert_eq!(found, Some(good));
-                let Ok(Some(record)) = reader.read() else { panic!("a good record") };
-                prop_assert_eq!(record.payload, second);
+                prop_assert_eq!(next_payload(&mut reader), second);
             }
         }
 

@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 use std::vec::IntoIter;
 
 use binlog_bucket::Location;
-use binlog_proto::pb_binlog;
-use binlog_types::{CommitTs, Range};
-use prost::Message as _;
+use binlog_catalog::Chunk;
+use binlog_types::{CommitTs, Range, StartTs};
 
 use crate::byte_stream::{ByteStream, open};
+use crate::part::{Definitions, Part};
 use crate::record::{RawRecord, ReadError, RecordReader};
+use crate::splitter::Splitter;
 use crate::{CorruptRecord, Error};
 
 /// How many records to remember, to detect duplicates. A restarted drainer repeats the records of a few
@@ -35,9 +36,17 @@ pub struct EarlyEnd {
 ///
 /// An incomplete record at the end of the last file is not an error, because the drainer may still be writing it. In
 /// any other file, an incomplete record is reported as corrupt.
+///
+/// A large record comes in parts, and only after its checksum is verified. It needs a temporary file, but little memory.
 pub struct Records {
     files: IntoIter<Location>,
     current: Option<(PathBuf, RecordReader<ByteStream>)>,
+    definitions: Definitions,
+    /// The record whose parts are being read.
+    record: Option<CurrentRecord>,
+    /// The identity of a transaction that continues in the next part, and the number of its rows so far.
+    continued: Option<((CommitTs, StartTs), u64)>,
+    spool_dir: PathBuf,
     /// The last file that is not empty.
     last_file: Option<PathBuf>,
     range: Range,
@@ -49,6 +58,12 @@ pub struct Records {
     ended: bool,
 }
 
+struct CurrentRecord {
+    offset: u64,
+    start_ts: StartTs,
+    parts: Splitter,
+}
+
 struct Seen {
     commit_ts: CommitTs,
     checksum: u32,
@@ -56,10 +71,19 @@ struct Seen {
 }
 
 impl Records {
-    pub(crate) fn new(files: Vec<Location>, range: Range, last_file: Option<PathBuf>) -> Self {
+    pub(crate) fn new(
+        files: Vec<Location>,
+        range: Range,
+        last_file: Option<PathBuf>,
+        spool_dir: PathBuf,
+    ) -> Self {
         Records {
             files: files.into_iter(),
             current: None,
+            definitions: Definitions::new(),
+            record: None,
+            continued: None,
+            spool_dir,
             last_file,
             range,
             highest_commit_ts: CommitTs::ZERO,
@@ -80,12 +104,17 @@ impl Records {
         self.early_end.as_ref()
     }
 
-    /// The highest commit_ts so far, including records before the range.
-    pub fn highest_commit_ts(&self) -> CommitTs {
-        self.highest_commit_ts
+    /// The commit_ts of the last whole transaction or DDL so far, including those before the range.
+    pub fn complete_through(&self) -> CommitTs {
+        self.continued.map_or(self.highest_commit_ts, |((commit_ts, _), _)| commit_ts.ts().prev().into())
     }
 
-    /// Reads the next record, and returns it with its file; `None` at the end.
+    /// Whether our drainer has written the last record so far.
+    pub fn last_has_details(&self) -> bool {
+        self.seen.back().is_some_and(|seen| seen.has_details)
+    }
+
+    /// Reads the next record, or the next part of a large one; `None` at the end.
     ///
     /// # Errors
     /// After [`Error::Corrupt`], call [`Records::skip_corrupt`] to continue. After other errors, reading
@@ -94,13 +123,49 @@ impl Records {
         clippy::should_implement_trait,
         reason = "callers must stop at an error, or skip the corrupt record"
     )]
-    pub fn next(&mut self) -> Result<Option<(PathBuf, RawRecord, pb_binlog::Binlog)>, Error> {
+    pub fn next(&mut self) -> Result<Option<Part>, Error> {
+        // The records before the range are decoded, too. They may define the tables of later rows.
+        while let Some(mut part) = self.next_part()? {
+            let identity = (part.commit_ts(), part.start_ts);
+            let continued = self.continued.filter(|(continued, _)| *continued == identity);
+            let before = continued.map_or(0, |(_, rows)| rows);
+            part.chunk = Chunk { before, through: part.chunk.through.map(|rows| before + rows) };
+            self.continued = part.chunk.through.map(|rows| (identity, rows));
+            if part.commit_ts() > self.range.through {
+                (self.early_end, self.record, self.ended) = (None, None, true);
+            } else if part.commit_ts() > self.range.after {
+                return Ok(Some(part));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Like [`Records::next`], but skips corrupt records. For a first pass over a range that is read again later.
+    ///
+    /// # Errors
+    /// When reading cannot continue.
+    pub fn next_intact(&mut self) -> Result<Option<Part>, Error> {
+        loop {
+            match self.next() {
+                Err(Error::Corrupt { .. }) => self.skip_corrupt()?,
+                other => return other,
+            };
+        }
+    }
+
+    fn next_part(&mut self) -> Result<Option<Part>, Error> {
+        if let (Some((path, _)), Some(record)) = (&self.current, &mut self.record)
+            && let Some(part) = Part::read(path, record.offset, &mut record.parts, &mut self.definitions)?
+        {
+            return Ok(Some(Part { start_ts: record.start_ts, ..part }));
+        }
+        self.record = None;
         while !self.ended {
             let Some((path, reader)) = &mut self.current else {
                 self.open_next()?;
                 continue;
             };
-            let record = match reader.read() {
+            let RawRecord { offset, checksum, payload } = match reader.read() {
                 Ok(Some(record)) => record,
                 Ok(None) => {
                     tracing::info!(file = %path.display(), "finished reading a binlog file");
@@ -120,18 +185,20 @@ impl Records {
                     return Err(read_error(path, reader.offset(), self.highest_commit_ts, failure));
                 }
             };
-            let path = path.clone();
-            let binlog = decode(&path, &record)?;
-            let commit_ts = commit_ts(&binlog);
-            if self.is_duplicate(&path, &record, &binlog)? || commit_ts <= self.range.after {
+            let mut parts = Splitter::new(payload);
+            let Some(mut part) = Part::read(path, offset, &mut parts, &mut self.definitions)? else {
+                continue;
+            };
+            if self.is_duplicate(&part, checksum)? {
                 continue;
             }
-            if commit_ts > self.range.through {
-                self.early_end = None;
-                self.ended = true;
-                break;
+            if part.start_ts == StartTs::ZERO {
+                let earlier =
+                    self.seen.iter().rev().skip(1).take_while(|seen| seen.commit_ts == part.commit_ts());
+                part.start_ts = StartTs::new(earlier.count() as u64);
             }
-            return Ok(Some((path, record, binlog)));
+            self.record = Some(CurrentRecord { offset, start_ts: part.start_ts, parts });
+            return Ok(Some(part));
         }
         Ok(None)
     }
@@ -166,7 +233,8 @@ impl Records {
                 let path = file.path().to_owned();
                 let bytes =
                     open(&file).map_err(|e| read_error(&path, 0, self.highest_commit_ts, e.into()))?;
-                self.current = Some((path, RecordReader::new(bytes)));
+                self.current = Some((path, RecordReader::new(bytes, self.spool_dir.clone())));
+                self.definitions.clear();
             }
             None => self.ended = true,
         }
@@ -181,14 +249,8 @@ impl Records {
     }
 
     /// Whether the record is a duplicate. If not, remembers it.
-    fn is_duplicate(
-        &mut self,
-        path: &Path,
-        record: &RawRecord,
-        binlog: &pb_binlog::Binlog,
-    ) -> Result<bool, Error> {
-        let (commit_ts, checksum, has_details) =
-            (commit_ts(binlog), crc32c::crc32c(&record.payload), binlog.has_details());
+    fn is_duplicate(&mut self, part: &Part, checksum: u32) -> Result<bool, Error> {
+        let (commit_ts, has_details) = (part.commit_ts(), part.binlog.has_details());
         let from = self.seen.partition_point(|seen| seen.commit_ts < commit_ts);
         let mut same_commit_ts = self.seen.range(from..).take_while(|seen| seen.commit_ts == commit_ts);
         // The Go version may repeat what our drainer has written, with other bytes. Ours never repeats a record.
@@ -204,8 +266,8 @@ impl Records {
                 self.duplicates += 1;
                 return Ok(true);
             }
-            let (path, last) = (path.to_owned(), self.highest_commit_ts);
-            return Err(Error::OutOfOrder { path, offset: record.offset, commit_ts, last });
+            let (path, last) = (part.path.clone(), self.highest_commit_ts);
+            return Err(Error::OutOfOrder { path, offset: part.offset, commit_ts, last });
         }
         self.highest_commit_ts = commit_ts;
         if self.seen.len() == MAX_REMEMBERED {
@@ -214,23 +276,6 @@ impl Records {
         self.seen.push_back(Seen { commit_ts, checksum, has_details });
         Ok(false)
     }
-}
-
-fn commit_ts(binlog: &pb_binlog::Binlog) -> CommitTs {
-    CommitTs::new(binlog.commit_ts as u64)
-}
-
-fn decode(path: &Path, record: &RawRecord) -> Result<pb_binlog::Binlog, Error> {
-    pb_binlog::Binlog::decode(record.payload.clone()).map_err(|e| Error::Unreadable {
-        path: path.to_owned(),
-        offset: record.offset,
-        commit_ts: CommitTs::ZERO,
-        what: e.to_string(),
-    })
-}
-
-pub(crate) fn commit_ts_of(path: &Path, record: &RawRecord) -> Result<CommitTs, Error> {
-    decode(path, record).map(|binlog| commit_ts(&binlog))
 }
 
 pub(crate) fn read_error(path: &Path, offset: u64, last: CommitTs, failure: ReadError) -> Error {

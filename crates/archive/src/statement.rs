@@ -3,6 +3,7 @@
 use binlog_catalog::sql::{Token, tokens};
 
 use crate::StatementEffect;
+use crate::effect::closing_bracket;
 
 /// A table's name, with its database if known.
 pub type Name = (Option<String>, String);
@@ -111,7 +112,36 @@ pub(crate) struct Parser<'a> {
     pub(crate) at: usize,
 }
 
-impl Parser<'_> {
+impl<'a> Parser<'a> {
+    pub(crate) fn rest(&self) -> &'a [Token<'a>] {
+        self.words.get(self.at..).unwrap_or_default()
+    }
+
+    /// An error text about the next word.
+    pub(crate) fn unknown(&self) -> String {
+        self.rest()
+            .first()
+            .map_or("a clause ends early".to_owned(), |word| format!("{} is not known here", word.text))
+    }
+
+    /// Parses `( … )`, and returns the words inside.
+    pub(crate) fn take_brackets(&mut self) -> Option<&'a [Token<'a>]> {
+        let rest = self.take_mark('(').then(|| self.rest())?;
+        let len = closing_bracket(rest);
+        self.at += len + 1;
+        rest.get(..len)
+    }
+
+    /// Parses `CHARACTER SET name` or `CHARSET = name`.
+    pub(crate) fn take_charset(&mut self) -> Option<String> {
+        if !self.take_any(&["character", "charset"]) {
+            return None;
+        }
+        self.take_word("set");
+        self.take_mark('=');
+        self.take_name()
+    }
+
     pub(crate) fn take_word(&mut self, word: &str) -> bool {
         let is = self.words.get(self.at).is_some_and(|t| t.is_word(word));
         self.at += usize::from(is);

@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufReader, Read, Seek as _, SeekFrom};
+use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
 use binlog_types::CommitTs;
@@ -48,6 +49,9 @@ pub(crate) fn last_records(path: &Path) -> io::Result<LastRecords> {
 pub(crate) fn repair(path: &Path, checkpoint: Option<CommitTs>) -> io::Result<LastRecords> {
     let file = OpenOptions::new().read(true).write(true).open(path)?;
     let (last, cut_at) = scan(&file, checkpoint)?;
+    if cut_at == Some(0) && !may_be_binlog_file(&file)? {
+        return Err(io::Error::other("it has the name of a binlog file, but other contents; move it away"));
+    }
     if let Some(offset) = cut_at {
         tracing::warn!(file = %path.display(), offset, "cutting off the incomplete end of the file");
         file.set_len(offset)?;
@@ -55,6 +59,13 @@ pub(crate) fn repair(path: &Path, checkpoint: Option<CommitTs>) -> io::Result<La
     // The process that wrote the file may have been killed before it synced.
     file.sync_all()?;
     Ok(last)
+}
+
+/// Whether the file starts with the magic number, or with what a crash can leave of it.
+fn may_be_binlog_file(file: &File) -> io::Result<bool> {
+    let mut start = [0; size_of_val(&MAGIC)];
+    file.read_at(&mut start, 0)?;
+    Ok(start.iter().zip(MAGIC.to_le_bytes()).all(|(found, expected)| [0, expected].contains(found)))
 }
 
 /// Checks the records of a file. Returns the last ones, and the offset of the first damage after the checkpoint.
@@ -127,7 +138,7 @@ fn read_array<const N: usize>(reader: &mut impl Read) -> io::Result<[u8; N]> {
 /// The offset of the first intact record at or after `from`.
 pub(crate) fn next_record(mut file: &File, from: u64) -> io::Result<Option<u64>> {
     file.seek(SeekFrom::Start(from))?;
-    match RecordReader::new(file).find_next() {
+    match RecordReader::new(file, std::env::temp_dir()).find_next() {
         Ok(found) => Ok(found.map(|offset| from + offset)),
         Err(ReadError::Io(error)) => Err(error),
         Err(ReadError::Corrupt(_)) => Ok(None),

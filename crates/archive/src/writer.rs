@@ -9,7 +9,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use std::{io, mem};
 
 use binlog_catalog::Event;
-use binlog_types::{ClockHandle, CommitTs};
+use binlog_types::{ClockHandle, CommitTs, StartTs};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
@@ -55,6 +55,7 @@ pub struct Writer {
 #[derive(Debug)]
 struct Unfinished {
     commit_ts: CommitTs,
+    start_ts: StartTs,
     bytes: u64,
     /// The files already have this record.
     is_skipped: bool,
@@ -97,32 +98,41 @@ impl Writer {
         Some(self.existing.commit_ts).filter(|commit_ts| *commit_ts > CommitTs::ZERO)
     }
 
-    /// Appends the next event of the stream. Consecutive transactions with one commit_ts become one record.
+    /// Appends the next event of the stream. The chunks of a transaction become one record.
     ///
     /// # Errors
     /// When a file cannot be written.
     pub fn append(&mut self, event: &Event) -> Result<(), Error> {
         match event {
+            Event::Ddl(ddl) if ddl.early_index_drop && !ddl.changes.is_empty() => {
+                self.encoder.add_early_index_drop(ddl);
+                Ok(())
+            }
             Event::Ddl(ddl) => {
                 let Some(query) = ddl_query(ddl) else { return Ok(()) };
                 self.finish_record()?;
-                self.encoder.ddl(ddl.commit_ts, query, &mut self.payload);
-                self.add_payload(ddl.commit_ts)?;
+                self.encoder.ddl(ddl, query, &mut self.payload);
+                self.add_payload(ddl.commit_ts, ddl.start_ts)?;
                 self.finish_record()
             }
             Event::Transaction(transaction) => {
-                let commit_ts = transaction.commit_ts;
+                let (commit_ts, start_ts) = (transaction.commit_ts, transaction.start_ts);
+                let is_same =
+                    |record: &&Unfinished| (record.commit_ts, record.start_ts) == (commit_ts, start_ts);
                 for changes in transaction.changes.chunks(CHANGES_AT_ONCE) {
+                    let written = self.unfinished.as_ref().filter(is_same).map(|record| record.bytes);
                     // Protobuf limits the size of a record. A larger transaction continues in the next one.
-                    let can_continue = |record: &Unfinished| {
-                        record.commit_ts == commit_ts && record.bytes < MAX_PAYLOAD / 4 * 3
-                    };
-                    if !self.unfinished.as_ref().is_some_and(can_continue) {
+                    let is_full = written.is_some_and(|bytes| bytes >= MAX_PAYLOAD / 4 * 3);
+                    if is_full {
+                        Encoder::continuation(&mut self.payload);
+                        self.add_payload(commit_ts, start_ts)?;
+                    }
+                    if is_full || written.is_none() {
                         self.finish_record()?;
-                        Encoder::transaction_start(commit_ts, &mut self.payload);
+                        self.encoder.transaction_start(transaction, self.index, &mut self.payload);
                     }
                     self.encoder.changes(changes, &mut self.payload);
-                    self.add_payload(commit_ts)?;
+                    self.add_payload(commit_ts, start_ts)?;
                 }
                 Ok(())
             }
@@ -167,12 +177,17 @@ impl Writer {
     }
 
     /// Moves `payload` to the unfinished record. Begins a record if there is none.
-    fn add_payload(&mut self, commit_ts: CommitTs) -> Result<(), Error> {
+    fn add_payload(&mut self, commit_ts: CommitTs, start_ts: StartTs) -> Result<(), Error> {
         let existing = &mut self.existing;
         let record = self.unfinished.get_or_insert_with(|| {
             let is_among_last = commit_ts == existing.commit_ts && existing.count > 0;
             existing.count -= u32::from(is_among_last);
-            Unfinished { commit_ts, bytes: 0, is_skipped: is_among_last || commit_ts < existing.commit_ts }
+            Unfinished {
+                commit_ts,
+                start_ts,
+                bytes: 0,
+                is_skipped: is_among_last || commit_ts < existing.commit_ts,
+            }
         });
         record.bytes += self.payload.len() as u64;
         if record.bytes > MAX_PAYLOAD {
@@ -186,7 +201,9 @@ impl Writer {
     }
 
     fn finish_record(&mut self) -> Result<(), Error> {
-        if self.unfinished.take().is_none_or(|record| record.is_skipped) {
+        let Some(record) = self.unfinished.take() else { return Ok(()) };
+        if record.is_skipped {
+            self.encoder.forget_tables();
             return Ok(());
         }
         self.file.finish().map_err(Error::writing(&self.path))?;

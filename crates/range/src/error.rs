@@ -174,6 +174,17 @@ pub enum Error {
     /// Binlog files cannot be read further.
     #[error("cannot read the binlog files")]
     ArchiveFailed(#[from] binlog_archive::Error),
+    /// The texts of the DDLs in binlog files do not tell enough about a table.
+    #[error(
+        "the binlog files do not tell SQLite enough at commit_ts {commit_ts}: {why}. Restore into a new file, and \
+         stop before it with -before or leave the table out. Or restore into MySQL, MariaDB or TiDB"
+    )]
+    NoDefinition {
+        /// The commit_ts of the DDL or of the rows.
+        commit_ts: CommitTs,
+        /// What is not known.
+        why: String,
+    },
     /// A record in a store cannot be decoded.
     #[error("the record at commit_ts {commit_ts} cannot be read: {why}")]
     InvalidRecord {

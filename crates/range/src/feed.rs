@@ -2,6 +2,7 @@
 
 mod archive_ends;
 mod duplicates;
+mod file_reader;
 pub(crate) mod files;
 pub(crate) mod pump_info;
 pub(crate) mod pumps;
@@ -27,8 +28,8 @@ use crate::settings::{RangeSettings, RunningPumps, Source};
 pub enum RangeFeed {
     /// Running pumps, and the store directories of pumps that do not run.
     Pumps(Box<Pumps>),
-    /// Binlog files of the drainer of the original, the Go version of TiDB Binlog.
-    Files(Files),
+    /// Binlog files of a drainer.
+    Files(Box<Files>),
 }
 
 impl RangeFeed {
@@ -38,15 +39,15 @@ impl RangeFeed {
     /// When a pump, store or file cannot be read, because binlogs of the range would then be missing.
     pub async fn open(settings: &RangeSettings) -> Result<Self, Error> {
         match &settings.source {
-            Source::Files { dir, time_zone } => {
-                if let Some(zone) = time_zone {
+            Source::Files { dir, decoding } => {
+                if let Some(zone) = &decoding.time_zone {
                     let name = zone.iana_name().unwrap_or("local");
                     tracing::info!(
-                        "reading the TIMESTAMP values of the files as times in the zone {name} (-archive-timezone)"
+                        "reading the TIMESTAMP values of the original drainer's files as times in the zone {name} (-archive-timezone)"
                     );
                 }
-                let files = Files::open(dir, time_zone.clone(), settings.allow_gaps);
-                Ok(RangeFeed::Files(Box::pin(files).await?))
+                let files = Files::open(dir, decoding.clone(), settings);
+                Ok(RangeFeed::Files(Box::new(Box::pin(files).await?)))
             }
             Source::Pumps { running, stores } => {
                 let pumps =

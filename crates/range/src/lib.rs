@@ -18,7 +18,7 @@
 //! # binlog_testkit::fixtures::unpack_drainer_files("seed", files.path())?;
 //! # let dir = files.path().to_owned();
 //! // `dir` has binlog files of the original drainer.
-//! let source = Source::Files { dir, time_zone: None };
+//! let source = Source::Files { dir, decoding: Default::default() };
 //! let settings = RangeSettings::new(source, ClusterAccess::default(), Bounds::default());
 //!
 //! let range = CheckedRange::open(&settings).await?;
@@ -62,4 +62,4 @@ pub use names::RequiredNames;
 pub use reader::RangeReader;
 pub use renames::Renames;
 pub use scan_totals::{CountedInterval, ReadBytes};
-pub use settings::{ClusterAccess, RangeSettings, RunningPumps, Source};
+pub use settings::{ClusterAccess, FileDecoding, RangeSettings, RunningPumps, Source};

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use binlog_archive::{Archive, Error as ArchiveError, Statement, Subject};
+use binlog_archive::{Archive, Part, Statement, Subject};
 use binlog_catalog::{SchemaHistory, TableFilter, wildcard_pattern};
 use binlog_proto::store::SchemaObject;
 use binlog_types::{CommitTs, Range, SchemaVersion};
@@ -114,17 +114,8 @@ pub(crate) fn names_in_schema(
 pub(crate) fn names_in_files(archive: &Archive, range: Range) -> Result<BTreeSet<TableName>, Error> {
     let mut records = archive.records(range);
     let mut names = BTreeSet::new();
-    loop {
-        let binlog = match records.next() {
-            Ok(Some((_, _, binlog))) => binlog,
-            Ok(None) => return Ok(names),
-            // Corrupt parts are reported when the range is read.
-            Err(ArchiveError::Corrupt { .. }) => {
-                records.skip_corrupt()?;
-                continue;
-            }
-            Err(error) => return Err(error.into()),
-        };
+    // Corrupt parts are reported when the range is read.
+    while let Some(Part { binlog, .. }) = records.next_intact()? {
         let mut add = |database: &str, table: &str| {
             let name = (database.to_owned(), table.to_owned());
             if !names.contains(&name) {
@@ -147,6 +138,7 @@ pub(crate) fn names_in_files(archive: &Archive, range: Range) -> Result<BTreeSet
             Subject::Other => {}
         }
     }
+    Ok(names)
 }
 
 #[cfg(test)]

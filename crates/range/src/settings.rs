@@ -65,13 +65,22 @@ pub enum Source {
     },
     /// The old versions of rows that TiKV still has. This needs no pump.
     Tikv,
-    /// Binlog files of the original drainer.
+    /// Binlog files of a drainer.
     Files {
         /// The directory that holds them, or its URL.
         dir: PathBuf,
-        /// The time zone of the drainer's host, in which TIMESTAMPs are written. None: do not convert them.
-        time_zone: Option<TimeZone>,
+        /// How to read what the original drainer has written.
+        decoding: FileDecoding,
     },
+}
+
+/// How to decode the records of the original drainer. Those of our drainer have all that a reader needs.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FileDecoding {
+    /// The time zone of the drainer's host, in which TIMESTAMPs are written. None: do not convert them.
+    pub time_zone: Option<TimeZone>,
+    /// Derive table definitions from the texts of the DDLs. Then all events have definitions, as those from pumps.
+    pub derives_definitions: bool,
 }
 
 /// The running pumps that a range is read from.
@@ -111,9 +120,14 @@ impl Source {
         matches!(self, Source::Pumps { stores, .. } if !stores.is_empty())
     }
 
-    /// Whether the source is a directory of binlog files. These contain neither the keys of tables nor the start_ts.
+    /// Whether the source is a directory of binlog files. Those of the original contain neither the keys of tables nor the start_ts.
     pub fn is_files(&self) -> bool {
         matches!(self, Source::Files { .. })
+    }
+
+    /// Whether rows may lack the definitions of their tables, and DDLs their schema changes.
+    pub fn may_lack_definitions(&self) -> bool {
+        matches!(self, Source::Files { decoding, .. } if !decoding.derives_definitions)
     }
 }
 

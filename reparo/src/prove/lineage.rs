@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
+use binlog_archive::conventions::ddl_query;
 use binlog_archive::{Name as NameInStatement, Statement, StatementEffect};
 use binlog_catalog::{Ddl, TableFilter};
 use binlog_types::CommitTs;
@@ -126,7 +127,8 @@ impl Lineage {
     }
 
     pub(super) fn add_ddl(&mut self, ddl: &Ddl) {
-        let effects = Statement::parse(&ddl.query).effects();
+        // A DDL of our drainer has its database in a field, and not in its text.
+        let effects = Statement::parse(ddl_query(ddl).as_ref().unwrap_or(&ddl.query)).effects();
         let renames = effects.iter().filter_map(|effect| match effect {
             StatementEffect::Rename { from, to } => Some((full_name(from), full_name(to))),
             _ => None,

@@ -70,7 +70,7 @@ pub async fn prove(
     let mut expected = ExpectedContents::new(range.range, filter.clone(), settings.memory.clone());
     let sink_error = |source| Error::Sink { position, source };
     let mut session = Session::open(destination).await.map_err(sink_error)?;
-    if settings.range.source.is_files() {
+    if settings.range.source.may_lack_definitions() {
         // Binlog files identify tables only by name. The first pass finds out which name each table has at the end.
         let mut lineage = Lineage::default();
         let each = |event: &Event| {

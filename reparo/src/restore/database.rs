@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use binlog_catalog::Event;
+use binlog_archive::has_definition;
+use binlog_catalog::{Event, Transaction};
 use binlog_pull::EventBatch;
-use binlog_range::CheckedRange;
+use binlog_range::{CheckedRange, RangeFeed};
 use binlog_sink::{Checkpoint, TableMapper};
 use binlog_types::{CommitTs, SchemaVersion, SourceGap, TableId, local_time};
 use tokio::time::Instant;
@@ -27,7 +28,7 @@ pub(crate) struct DatabaseWriter {
     net_writer: Option<NetWriter>,
     restore_table: RestoreTable,
     resume_point: ResumePoint,
-    /// Only set if the events come from binlog files.
+    /// Only set if events may lack their definitions.
     table_mapper: Option<TableMapper>,
     /// An interrupted run may have executed the next DDL already.
     in_doubt: bool,
@@ -43,8 +44,15 @@ impl DatabaseWriter {
         mut resume_point: ResumePoint,
         range: &CheckedRange,
     ) -> Result<Self, Error> {
-        let sink = resume_point.start(&mut state, settings, range).await?;
-        let table_mapper = match settings.range.source.is_files() {
+        let mut sink = resume_point.start(&mut state, settings, range).await?;
+        if let RangeFeed::Files(files) = &range.feed {
+            let find = Box::pin(async {
+                sink.expect_recovery(files.recovered_tables(range.range).await?);
+                Ok(())
+            });
+            keep_locked(&mut state.restore_table, find).await?;
+        }
+        let table_mapper = match settings.range.source.may_lack_definitions() {
             true => Some(TableMapper::open(&state.destination, settings.old_collations).await?),
             false => None,
         };
@@ -150,8 +158,8 @@ impl DatabaseWriter {
         self.net_writer.as_ref().map(|_| self.queue.durable_through)
     }
 
-    /// Applies events of binlog files. Their rows are mapped to the destination's tables, and their DDL is executed as
-    /// text.
+    /// Applies events of binlog files. Rows without a definition are mapped to the destination's tables, and a DDL
+    /// without schema changes is executed as text.
     async fn apply_file_events(
         &mut self,
         events: Vec<Event>,
@@ -161,9 +169,21 @@ impl DatabaseWriter {
         let mut rows = Vec::new();
         for event in events {
             match event {
-                Event::Transaction(txn) => {
-                    let Some(mapper) = &mut self.table_mapper else { continue };
-                    rows.push(Event::Transaction(mapper.map_transaction(txn).await?));
+                Event::Transaction(txn) if !txn.changes.iter().all(has_definition) => {
+                    let (Some(mapper), start_ts) = (&mut self.table_mapper, txn.start_ts) else { continue };
+                    rows.push(Event::Transaction(Transaction {
+                        start_ts,
+                        ..mapper.map_transaction(txn).await?
+                    }));
+                }
+                Event::Transaction(_) => rows.push(event),
+                Event::Ddl(ref ddl) if !ddl.changes.is_empty() => {
+                    // The mapper may need the new table for the next row.
+                    let before = ddl.commit_ts.ts().prev().into();
+                    rows.push(event);
+                    self.queue.submit(std::mem::take(&mut rows), EventBatch::default(), before).await?;
+                    self.queue.finish_batches().await?;
+                    self.table_mapper.iter_mut().for_each(TableMapper::forget_tables);
                 }
                 Event::Ddl(ddl) => {
                     // Save the checkpoint right before and after the DDL. Then a crash leaves at most this statement in

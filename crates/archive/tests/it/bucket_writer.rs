@@ -10,13 +10,13 @@ use binlog_testkit::{S3Fault, S3Server, wait_until};
 use binlog_types::{CommitTs, ManualClock, SystemClock};
 use tempfile::TempDir;
 
-use crate::writer::{options, text};
+use crate::writer::{options, paths, text};
 use crate::{all, read};
 
 const LIMIT: Duration = Duration::from_secs(60);
 const AGE: Duration = Duration::from_secs(60);
 /// With rows of this size, each commit_ts gets an object of its own.
-const OBJECT_BYTES: usize = 1000;
+const OBJECT_BYTES: usize = 4000;
 
 struct Setup {
     store: S3Server,
@@ -90,12 +90,12 @@ fn objects_begin_by_size_or_age_and_have_the_bytes_of_a_file() {
     assert_eq!(setup.commits(), [1, 2, 3]);
     assert_eq!(fs::read_dir(setup.spool.path()).unwrap().count(), 1, "only the next file is on the disk");
 
-    let mut local_writer = Writer::open(options(local.path(), u64::MAX), None).unwrap();
+    let mut local_writer = Writer::open(options(local.path(), OBJECT_BYTES as u64), None).unwrap();
     events.iter().for_each(|event| local_writer.append(event).unwrap());
     local_writer.sync(CommitTs::MAX).unwrap();
-    let file = fs::read(&Archive::open(local.path()).unwrap().files()[0].path).unwrap();
+    let files: Vec<_> = paths(local.path()).iter().map(|path| fs::read(path).unwrap()).collect();
     let objects = setup.names().into_iter().map(|name| setup.store.dir().join("files").join(name));
-    assert_eq!(objects.flat_map(|path| fs::read(path).unwrap()).collect::<Vec<_>>(), file);
+    assert_eq!(objects.map(|path| fs::read(path).unwrap()).collect::<Vec<_>>(), files);
 
     // The names tell a reader which objects it needs.
     let archive = Archive::open(setup.store.url("files").as_ref()).unwrap();

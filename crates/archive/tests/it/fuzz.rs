@@ -7,7 +7,7 @@ use binlog_testkit::fixtures;
 
 #[path = "../../../../fuzz/src/archive_targets.rs"]
 #[allow(unreachable_pub, reason = "it is a library for the fuzzers")]
-mod archive_targets;
+pub(crate) mod archive_targets;
 #[path = "../../../../fuzz/drive.rs"]
 mod drive;
 

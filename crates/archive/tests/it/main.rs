@@ -4,7 +4,9 @@
 
 mod bucket;
 mod bucket_writer;
+mod details;
 mod fuzz;
+mod text_schema;
 mod writer;
 
 use std::fs;
@@ -51,7 +53,7 @@ fn read(dir: &Path, range: Range) -> (Vec<u64>, Option<Error>) {
     let mut out = Vec::new();
     loop {
         match records.next() {
-            Ok(Some((_, _, binlog))) => out.push(binlog.commit_ts as u64),
+            Ok(Some(part)) => out.push(part.commit_ts().raw()),
             Ok(None) => return (out, None),
             Err(error) => return (out, Some(error)),
         }
@@ -65,8 +67,8 @@ fn count(name: &str) -> (usize, usize) {
     let mut records = Archive::open(dir.path()).unwrap().records(all());
     let mut decoder = Decoder::typed(TimeZone::UTC);
     let (mut ddls, mut rows) = (0, 0);
-    while let Some((path, record, binlog)) = records.next().unwrap() {
-        match decoder.event(&path, &record, binlog).unwrap() {
+    while let Some(part) = records.next().unwrap() {
+        match decoder.events(part).unwrap().remove(0) {
             Event::Ddl(_) => ddls += 1,
             Event::Transaction(txn) => rows += txn.changes.len(),
         }
@@ -100,8 +102,8 @@ fn rows_have_columns_types_and_values() {
         (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()).collect();
     file(dir.path(), 0, &[bytes]);
     let mut records = Archive::open(dir.path()).unwrap().records(all());
-    let (path, record, binlog) = records.next().unwrap().unwrap();
-    let Event::Transaction(txn) = Decoder::as_written().event(&path, &record, binlog).unwrap() else {
+    let part = records.next().unwrap().unwrap();
+    let Event::Transaction(txn) = Decoder::as_written().events(part).unwrap().remove(0) else {
         panic!("rows")
     };
     assert_eq!(txn.commit_ts.raw(), 443_852_055_297_916_932);
@@ -146,7 +148,7 @@ fn records_that_a_restarted_drainer_repeats_are_skipped() {
     while let Ok(Some(_)) = records.next() {}
     assert_eq!(records.skip_corrupt().unwrap(), 20);
     let rest: Vec<i64> =
-        std::iter::from_fn(|| records.next().unwrap().map(|(_, _, binlog)| binlog.commit_ts)).collect();
+        std::iter::from_fn(|| records.next().unwrap().map(|part| part.binlog.commit_ts)).collect();
     assert_eq!((rest, records.duplicates()), (vec![30, 40], 1));
 }
 
@@ -185,6 +187,36 @@ fn missing_and_unordered_files_are_detected() {
     assert!(matches!(Archive::open(dir.path()), Err(Error::DuplicateIndex { .. })));
     let empty = tempfile::tempdir().unwrap();
     assert!(matches!(Archive::open(empty.path()), Err(Error::NoFile { .. })));
+}
+
+#[test]
+fn a_missing_file_is_a_gap_even_if_the_next_one_is_empty() {
+    let dir = tempfile::tempdir().unwrap();
+    let gaps =
+        || Archive::open(dir.path()).unwrap().gaps().iter().map(|gap| gap.range.through).collect::<Vec<_>>();
+    file(dir.path(), 0, &[ddl(10)]);
+    file(dir.path(), 2, &[]);
+    assert_eq!(gaps(), [CommitTs::MAX]);
+    file(dir.path(), 3, &[ddl(30)]);
+    assert_eq!(gaps(), [CommitTs::new(29)]);
+}
+
+#[test]
+fn damage_at_the_start_of_a_file_is_reported_and_can_be_skipped() {
+    let torn = ddl(20)[..15].to_vec();
+    for (contents, intact) in
+        [(vec![b"junk".to_vec(), ddl(30)], 3), (vec![b"a letter".to_vec()], 2), (vec![torn], 2)]
+    {
+        let dir = tempfile::tempdir().unwrap();
+        file(dir.path(), 0, &[ddl(10)]);
+        file(dir.path(), 1, &contents);
+        file(dir.path(), 2, &[ddl(40)]);
+        fs::write(dir.path().join("notes.txt"), "another name").unwrap();
+        let (found, error) = read(dir.path(), Range { through: CommitTs::new(25), ..all() });
+        assert!(found == [10] && matches!(error, Some(Error::Corrupt { offset: 0, .. })), "{error:?}");
+        let mut records = Archive::open(dir.path()).unwrap().records(all());
+        assert_eq!(std::iter::from_fn(|| records.next_intact().unwrap()).count(), intact);
+    }
 }
 
 #[test]

@@ -41,8 +41,8 @@ pub(crate) fn text(commit_ts: u64, id: i64, bytes: usize) -> Event {
 fn records(dir: &Path) -> Vec<Vec<RowChange>> {
     let mut records = Archive::open(dir).unwrap().records(all());
     let (mut decoder, mut found) = (Decoder::typed(TimeZone::fixed(jiff::tz::offset(8))), Vec::new());
-    while let Some((path, record, binlog)) = records.next().unwrap() {
-        let Event::Transaction(transaction) = decoder.event(&path, &record, binlog).unwrap() else {
+    while let Some(part) = records.next().unwrap() {
+        let Event::Transaction(transaction) = decoder.events(part).unwrap().remove(0) else {
             continue;
         };
         found.push(transaction.changes);
@@ -56,7 +56,7 @@ fn value(change: &RowChange, column: usize) -> Value {
     row[column].clone().unwrap()
 }
 
-fn paths(dir: &Path) -> Vec<PathBuf> {
+pub(crate) fn paths(dir: &Path) -> Vec<PathBuf> {
     let mut paths: Vec<PathBuf> = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect();
     paths.sort();
     paths
@@ -165,9 +165,12 @@ fn a_reader_learns_the_key_and_the_exact_moment_of_a_timestamp() {
     let mut writer = Writer::open(WriterOptions { zone, ..options(dir.path(), u64::MAX) }, None).unwrap();
     // The first two are both 02:30 in that zone.
     let moments = ["2026-10-25 00:30:00", "2026-10-25 01:30:00", "0000-00-00 00:00:00"];
-    for moment in moments {
-        let packed = PackedTime::parse(moment).unwrap().pack();
-        let value = Value::Time { kind: TimeKind::Timestamp, packed, fsp: 0 };
+    let values = moments.map(|moment| Value::Time {
+        kind: TimeKind::Timestamp,
+        packed: PackedTime::parse(moment).unwrap().pack(),
+        fsp: 0,
+    });
+    for value in values.clone() {
         writer.append(&insert(10, 1, ColumnType::timestamp(0), value)).unwrap();
     }
     writer.sync(CommitTs::MAX).unwrap();
@@ -175,7 +178,7 @@ fn a_reader_learns_the_key_and_the_exact_moment_of_a_timestamp() {
     assert_eq!(String::from_utf8_lossy(&bytes).matches("2026-10-25 02:30:00").count(), 2);
     let changes = records(dir.path()).concat();
     let found: Vec<Value> = changes.iter().map(|change| value(change, 1)).collect();
-    assert_eq!(found, moments.map(|moment| Value::Text(moment.into())));
+    assert_eq!(found, values);
     assert_eq!(changes[0].table.table.key_columns(), Some(vec![0]));
 }
 
@@ -196,11 +199,10 @@ fn old_files_are_deleted_but_never_the_current_one() {
 }
 
 #[test]
-fn an_enum_is_shown_as_its_number_because_the_files_lack_the_names() {
+fn a_foreign_file_with_the_name_of_a_binlog_file_is_not_cut_off() {
     let dir = tempfile::tempdir().unwrap();
-    let mut writer = Writer::open(options(dir.path(), u64::MAX), None).unwrap();
-    writer.append(&insert(10, 1, ColumnType::enumeration(["a", "b"]), Value::Enum(2))).unwrap();
-    writer.sync(CommitTs::MAX).unwrap();
-    let change = &records(dir.path())[0][0];
-    assert_eq!(value(change, 1).to_text(&change.table.table.columns[1]).unwrap(), b"2");
+    file(dir.path(), 0, &[b"a letter".to_vec()]);
+    let refused = Writer::open(options(dir.path(), u64::MAX), None).unwrap_err().to_string();
+    assert!(refused.contains("binlog-0000000000000000") && refused.contains("move it away"), "{refused}");
+    assert_eq!(fs::read(&paths(dir.path())[0]).unwrap(), b"a letter");
 }

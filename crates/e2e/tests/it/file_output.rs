@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use binlog_archive::Archive;
+use binlog_archive::{Archive, Part};
 use binlog_e2e::{System, program};
 use binlog_proto::pb_binlog::{Binlog, Column};
 use binlog_testkit::{Mariadb, Process, Replayer, assert_same, fixtures};
@@ -17,12 +17,16 @@ use crate::support::{Reparo, dump, last_commit_ts};
 /// The original also writes the values of virtual columns for these tables.
 const WITH_VIRTUAL_COLUMNS: [&str; 2] = ["gens", "jgen"];
 
-/// The records, without what only one of the two drainers writes.
-fn records(dir: &Path) -> Vec<Binlog> {
+fn parts(dir: &Path) -> Vec<Part> {
     let mut records =
         Archive::open(dir).unwrap().records(Range { after: CommitTs::ZERO, through: CommitTs::MAX });
+    std::iter::from_fn(|| records.next().unwrap()).collect()
+}
+
+/// The records, without what only one of the two drainers writes.
+fn records(dir: &Path) -> Vec<Binlog> {
     let mut found = Vec::new();
-    while let Some((_, _, mut binlog)) = records.next().unwrap() {
+    for Part { mut binlog, .. } in parts(dir) {
         binlog.has_details = None;
         if let Some(data) = &mut binlog.dml_data {
             data.events.retain(|event| !WITH_VIRTUAL_COLUMNS.contains(&event.table_name()));
@@ -41,10 +45,8 @@ fn records(dir: &Path) -> Vec<Binlog> {
 }
 
 pub(crate) fn assert_each_event_once(dir: &Path) {
-    for pair in records(dir).windows(2) {
-        let has_ddl = pair.iter().any(|binlog| binlog.ddl_query.is_some());
-        assert!(pair[0].commit_ts < pair[1].commit_ts || has_ddl && pair[0] != pair[1], "{pair:?}");
-    }
+    let identities: Vec<_> = parts(dir).iter().map(|part| (part.commit_ts(), part.start_ts)).collect();
+    assert!(identities.is_sorted_by(|a, b| a < b), "{identities:?}");
 }
 
 async fn assert_written_as_by_the_original(fixture: &str, pumps: usize) {

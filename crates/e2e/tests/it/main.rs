@@ -15,6 +15,7 @@ mod crashes;
 mod equal_commit_ts;
 mod equivalent_flags;
 mod file_output;
+mod files_into_sqlite;
 mod full_backup;
 mod large_transactions;
 mod live_database;

@@ -1,24 +1,21 @@
-//! Reads binlog files that the drainer of the original, the Go version of TiDB Binlog, has written. They contain decoded events.
+//! Reads the binlog files of a drainer. They contain decoded events.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use binlog_archive::{Archive, Decoder, Error as ArchiveError, RawRecord, Records, Statement, Subject};
-use binlog_catalog::{Event, TableFilter};
-use binlog_proto::pb_binlog;
-use binlog_pull::filter_event;
-use binlog_types::{CommitTs, Gap, Range, SourceGap, local_time};
-use jiff::tz::TimeZone;
+use binlog_archive::{Archive, Part};
+use binlog_catalog::{SchemaChange, TableFilter};
+use binlog_types::{CommitTs, Range, TableId, local_time};
 use tokio::sync::mpsc;
 
+use super::file_reader::FileReader;
 use crate::error::Error;
 use crate::holding::Holding;
 use crate::missing_binlogs::{CompletenessCheck, find_gap};
 use crate::names::{self, TableName};
-use crate::reader::{RangeReader, ReaderMessage, send_messages};
+use crate::reader::{RangeReader, send_messages};
+use crate::settings::{FileDecoding, RangeSettings};
 
-/// The payload of a batch has about this size.
-const BATCH_BYTES: usize = 4 << 20;
 /// How many batches may wait for the receiver.
 const MAX_QUEUED_BATCHES: usize = 4;
 
@@ -26,42 +23,36 @@ const MAX_QUEUED_BATCHES: usize = 4;
 #[derive(Debug)]
 pub struct Files {
     archive: Archive,
-    /// The time zone of TIMESTAMPs. None: do not convert them.
-    time_zone: Option<TimeZone>,
+    decoding: FileDecoding,
     /// Whether to skip corrupt parts of the files, and report them as gaps. Otherwise they are errors.
     allow_corrupt: bool,
     /// The commit_ts of the last record.
     last_commit_ts: CommitTs,
+    /// Whether our drainer has written the last record.
+    has_details: bool,
 }
 
 impl Files {
-    /// Lists the files in the directory, and finds the last record. With a time zone, TIMESTAMPs are converted to UTC, as pumps send them.
+    /// Lists the files in the directory, and finds the last record.
     ///
     /// # Errors
-    /// When there is no file, or the last one is corrupt, unless `allow_corrupt`.
-    pub async fn open(dir: &Path, time_zone: Option<TimeZone>, allow_corrupt: bool) -> Result<Self, Error> {
-        let dir = dir.to_owned();
-        let opened =
-            tokio::task::spawn_blocking(move || Self::open_blocking(&dir, time_zone, allow_corrupt)).await;
+    /// When there is no file, or the last one is corrupt, unless the settings allow gaps.
+    pub async fn open(dir: &Path, decoding: FileDecoding, settings: &RangeSettings) -> Result<Self, Error> {
+        let (dir, spool_dir, allow_corrupt) =
+            (dir.to_owned(), settings.spool_dir.clone(), settings.allow_gaps);
+        let open =
+            move || Self::open_blocking(Archive::open_with_spool(&dir, spool_dir)?, decoding, allow_corrupt);
+        let opened = tokio::task::spawn_blocking(open).await;
         opened.unwrap_or(Err(Error::ReaderPanicked { position: CommitTs::ZERO }))
     }
 
-    fn open_blocking(dir: &Path, time_zone: Option<TimeZone>, allow_corrupt: bool) -> Result<Self, Error> {
-        let archive = Archive::open(dir)?;
+    fn open_blocking(archive: Archive, decoding: FileDecoding, allow_corrupt: bool) -> Result<Self, Error> {
         // Start at the last file with a record. The earlier ones need not be read.
         let after = archive.files().iter().rev().find_map(|f| f.first).unwrap_or_default();
         let mut records = archive.records(Range { after, through: CommitTs::MAX });
-        loop {
-            match records.next() {
-                Ok(Some(_)) => {}
-                Ok(None) => break,
-                Err(ArchiveError::Corrupt { .. }) if allow_corrupt => {
-                    records.skip_corrupt()?;
-                }
-                Err(error) => return Err(error.into()),
-            }
-        }
-        Ok(Files { archive, time_zone, allow_corrupt, last_commit_ts: records.highest_commit_ts() })
+        while if allow_corrupt { records.next_intact()? } else { records.next()? }.is_some() {}
+        let (last_commit_ts, has_details) = (records.complete_through(), records.last_has_details());
+        Ok(Files { archive, decoding, allow_corrupt, last_commit_ts, has_details })
     }
 
     pub(super) fn part_names(&self) -> Vec<String> {
@@ -116,15 +107,35 @@ impl Files {
         read.unwrap_or(Err(Error::ReaderPanicked { position: range.after }))
     }
 
+    /// The tables that a RECOVER or FLASHBACK in `range` brings back. This reads the whole range, unless the Go version
+    /// has written the files: they do not tell.
+    ///
+    /// # Errors
+    /// When the files cannot be read. Corrupt records are left to the reader of the range.
+    pub async fn recovered_tables(&self, range: Range) -> Result<Vec<TableId>, Error> {
+        if !self.has_details {
+            return Ok(Vec::new());
+        }
+        let mut records = self.archive.records(range);
+        let find = move || {
+            let mut tables = Vec::new();
+            while let Some(Part { ddls, .. }) = records.next_intact()? {
+                for change in ddls.iter().flat_map(|ddl| &ddl.changes) {
+                    if let SchemaChange::RecoverTable(recovered) = change {
+                        tables.push(recovered.table.id);
+                    }
+                }
+            }
+            Ok(tables)
+        };
+        let found = tokio::task::spawn_blocking(find).await;
+        found.unwrap_or(Err(Error::ReaderPanicked { position: range.after }))
+    }
+
     /// Starts a thread that reads and decodes the range.
     pub(super) fn open_reader(&self, range: Range, filter: TableFilter) -> RangeReader {
-        let decoder = match &self.time_zone {
-            Some(zone) => Decoder::typed(zone.clone()),
-            None => Decoder::as_written(),
-        };
-        let records = self.archive.records(range);
-        let (allow_corrupt, through) = (self.allow_corrupt, range.through);
-        let mut reader = FileReader { records, decoder, filter, allow_corrupt, through, corrupt_gap: None };
+        let mut reader =
+            FileReader::new(self.archive.clone(), range, &self.decoding, filter, self.allow_corrupt);
         let (sender, receiver) = mpsc::channel(MAX_QUEUED_BATCHES);
         tokio::task::spawn_blocking(move || {
             send_messages(&sender, || reader.next_message());
@@ -134,81 +145,5 @@ impl Files {
             }
         });
         RangeReader::of_files(receiver, range.after)
-    }
-}
-
-/// Reads and decodes records on its own thread.
-struct FileReader {
-    records: Records,
-    decoder: Decoder,
-    filter: TableFilter,
-    allow_corrupt: bool,
-    through: CommitTs,
-    /// A gap because of a corrupt part of a file. It ends before the next record.
-    corrupt_gap: Option<SourceGap>,
-}
-
-impl FileReader {
-    fn next_message(&mut self) -> Result<ReaderMessage, Error> {
-        let ReaderMessage { mut batch, mut gaps } = ReaderMessage::default();
-        let mut bytes = 0;
-        while bytes < BATCH_BYTES {
-            let Some((path, record, binlog)) = self.next_record()? else {
-                gaps.extend(self.corrupt_gap.take());
-                batch.complete_through = self.through;
-                batch.is_last = true;
-                break;
-            };
-            bytes += record.payload.len();
-            let event = self.decoder.event(&path, &record, binlog)?;
-            // The next record may have the same commit_ts, so the batch is complete only below it.
-            let complete_through: CommitTs = event.commit_ts().ts().prev().into();
-            if let Some(mut corrupt) = self.corrupt_gap.take() {
-                let range = &mut corrupt.gap.range;
-                range.through = range.after.max(complete_through);
-                gaps.push(corrupt);
-            }
-            batch.complete_through = complete_through;
-            match self.filter_event(event) {
-                Some(event) => batch.events.push(event),
-                None => batch.skipped_count += 1,
-            }
-        }
-        Ok(ReaderMessage { batch, gaps })
-    }
-
-    /// Returns the next record. Skips corrupt parts if that is allowed.
-    fn next_record(&mut self) -> Result<Option<(PathBuf, RawRecord, pb_binlog::Binlog)>, ArchiveError> {
-        loop {
-            let (path, offset, corruption, last) = match self.records.next() {
-                Err(ArchiveError::Corrupt { path, offset, corruption, last }) if self.allow_corrupt => {
-                    (path, offset, corruption, last)
-                }
-                other => return other,
-            };
-            let bytes = self.records.skip_corrupt()?;
-            let reason = format!("skipped {bytes} corrupt bytes at offset {offset}: {corruption}");
-            tracing::warn!(file = %path.display(), after = last.raw(), "{reason}");
-            // Corrupt parts without a record between them are one gap.
-            self.corrupt_gap.get_or_insert_with(|| SourceGap {
-                holder: path.display().to_string(),
-                gap: Gap::new(Range { after: last, through: self.through }, reason),
-            });
-        }
-    }
-
-    /// Applies the table filter to an event. In these files, only the text of a DDL names the tables that it changes.
-    fn filter_event(&self, event: Event) -> Option<Event> {
-        let Event::Ddl(ddl) = &event else { return filter_event(event, &self.filter) };
-        let statement = Statement::parse(&ddl.query);
-        let is_selected = match &statement.subject {
-            Subject::Database { name, drop: false } => self.filter.needs_database(name),
-            Subject::Database { name, drop: true } => self.filter.allows(name, ""),
-            Subject::Tables(tables) => tables
-                .iter()
-                .any(|(database, table)| self.filter.allows(database.as_deref().unwrap_or_default(), table)),
-            Subject::Other => self.filter.allows(statement.database.as_deref().unwrap_or_default(), ""),
-        };
-        is_selected.then_some(event)
     }
 }

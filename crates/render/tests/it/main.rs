@@ -117,8 +117,8 @@ fn binlog_files_print_as_the_original_printed_them() {
         let mut records = Archive::open(dir.path()).unwrap().records(everything);
         let mut decoder = Decoder::as_written();
         let mut found = Vec::new();
-        while let Some((path, record, binlog)) = records.next().unwrap() {
-            let event = decoder.event(&path, &record, binlog).unwrap();
+        while let Some(part) = records.next().unwrap() {
+            let event = decoder.events(part).unwrap().remove(0);
             Format::Print.write(&mut found, &event).unwrap();
         }
         let expected = fixtures::reparo_print(capture).unwrap();

@@ -12,8 +12,7 @@ use crate::ddl::hidden_key::DROP_HIDDEN_KEY;
 impl TableMapper {
     /// Runs a DDL. `in_doubt`: an earlier run may have run it already.
     pub async fn run_ddl(&mut self, ddl: &Ddl, in_doubt: bool) -> Result<(), Error> {
-        self.destination_tables.clear();
-        self.mappings.clear();
+        self.forget_tables();
         let statement = Statement::parse(&ddl.query);
         let text = match self.add_database(&statement, ddl).await? {
             Some(text) => text,

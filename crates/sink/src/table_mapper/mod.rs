@@ -130,6 +130,12 @@ impl TableMapper {
         Ok(table)
     }
 
+    /// Reads the definitions from the destination again, because a DDL has run.
+    pub fn forget_tables(&mut self) {
+        self.destination_tables.clear();
+        self.mappings.clear();
+    }
+
     /// Closes the connection.
     pub async fn close(self) {
         self.session.close().await;

@@ -1,0 +1,188 @@
+//! Reads a range of binlog files, and makes batches of their events.
+
+use binlog_archive::{
+    Archive, Decoder, Error as ArchiveError, Part, Records, Statement, Subject, TextSchema, has_definition,
+};
+use binlog_catalog::{Ddl, Event, TableFilter};
+use binlog_pull::filter_event;
+use binlog_types::{CommitTs, Gap, Range, SourceGap};
+
+use crate::error::Error;
+use crate::reader::ReaderMessage;
+use crate::settings::FileDecoding;
+
+/// The payload of a batch has about this size.
+const BATCH_BYTES: usize = 4 << 20;
+
+/// Reads and decodes records. It blocks.
+pub(super) struct FileReader {
+    archive: Archive,
+    pub(super) records: Records,
+    decoder: Decoder,
+    derives_definitions: bool,
+    /// Made at the first event without definitions, because this reads all earlier files.
+    schema: Option<TextSchema>,
+    filter: TableFilter,
+    allow_corrupt: bool,
+    through: CommitTs,
+    /// A gap because of a corrupt part of a file. It ends before the next record.
+    corrupt_gap: Option<SourceGap>,
+    /// An error that waits until the events before it are delivered.
+    error: Option<Error>,
+}
+
+impl FileReader {
+    pub(super) fn new(
+        archive: Archive,
+        range: Range,
+        decoding: &FileDecoding,
+        filter: TableFilter,
+        allow_corrupt: bool,
+    ) -> Self {
+        FileReader {
+            records: archive.records(range),
+            archive,
+            decoder: decoding.time_zone.clone().map_or_else(Decoder::as_written, Decoder::typed),
+            derives_definitions: decoding.derives_definitions,
+            schema: None,
+            filter,
+            allow_corrupt,
+            through: range.through,
+            corrupt_gap: None,
+            error: None,
+        }
+    }
+
+    pub(super) fn next_message(&mut self) -> Result<ReaderMessage, Error> {
+        if let Some(error) = self.error.take() {
+            return Err(error);
+        }
+        let mut message = ReaderMessage::default();
+        self.error = self.fill(&mut message).err();
+        match self.error.take_if(|_| message.batch.events.is_empty()) {
+            Some(error) => Err(error),
+            None => Ok(message),
+        }
+    }
+
+    fn fill(&mut self, ReaderMessage { batch, gaps }: &mut ReaderMessage) -> Result<(), Error> {
+        let mut bytes = 0;
+        while bytes < BATCH_BYTES {
+            let Some(part) = self.next_part()? else {
+                gaps.extend(self.corrupt_gap.take());
+                batch.complete_through = self.through;
+                batch.is_last = true;
+                break;
+            };
+            bytes += part.bytes;
+            // The next record may have the same commit_ts, so the batch is complete only below it.
+            let complete_through: CommitTs = part.commit_ts().ts().prev().into();
+            if let Some(mut corrupt) = self.corrupt_gap.take() {
+                let range = &mut corrupt.gap.range;
+                range.through = range.after.max(complete_through);
+                gaps.push(corrupt);
+            }
+            batch.complete_through = complete_through;
+            for event in self.decoder.events(part)? {
+                match self.select(event)? {
+                    Some(event) => batch.events.push(event),
+                    None => batch.skipped_count += 1,
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the next record. Skips corrupt parts if that is allowed.
+    fn next_part(&mut self) -> Result<Option<Part>, ArchiveError> {
+        loop {
+            let (path, offset, corruption, last) = match self.records.next() {
+                Err(ArchiveError::Corrupt { path, offset, corruption, last }) if self.allow_corrupt => {
+                    (path, offset, corruption, last)
+                }
+                other => return other,
+            };
+            let bytes = self.records.skip_corrupt()?;
+            let reason = format!("skipped {bytes} corrupt bytes at offset {offset}: {corruption}");
+            tracing::warn!(file = %path.display(), after = last.raw(), "{reason}");
+            // Corrupt parts without a record between them are one gap.
+            self.corrupt_gap.get_or_insert_with(|| SourceGap {
+                holder: path.display().to_string(),
+                gap: Gap::new(Range { after: last, through: self.through }, reason),
+            });
+        }
+    }
+
+    /// Applies the table filter to an event, and adds the definitions that it lacks, if they are needed.
+    fn select(&mut self, event: Event) -> Result<Option<Event>, Error> {
+        let commit_ts = event.commit_ts();
+        let no_definition = |why| Error::NoDefinition { commit_ts, why };
+        let lacks_definitions = match &event {
+            Event::Ddl(ddl) => ddl.changes.is_empty(),
+            Event::Transaction(txn) => !txn.changes.iter().all(has_definition),
+        };
+        if lacks_definitions && self.derives_definitions && self.schema.is_none() {
+            self.schema = Some(self.schema_before(commit_ts)?);
+        }
+        match (event, &mut self.schema) {
+            (Event::Ddl(ddl), None) if lacks_definitions => {
+                Ok(selects_text(&self.filter, &ddl).then_some(Event::Ddl(ddl)))
+            }
+            (event, None) => Ok(filter_event(event, &self.filter)),
+            (Event::Ddl(mut ddl), Some(schema)) => match schema.complete_ddl(&mut ddl) {
+                Err(why) if selects_text(&self.filter, &ddl) => {
+                    Err(no_definition(format!("{} ({why})", Statement::parse(&ddl.query).text)))
+                }
+                _ => Ok(filter_event(Event::Ddl(ddl), &self.filter)),
+            },
+            (rows, Some(schema)) => {
+                let Some(Event::Transaction(mut txn)) = filter_event(rows, &self.filter) else {
+                    return Ok(None);
+                };
+                txn.changes
+                    .iter_mut()
+                    .try_for_each(|change| schema.complete_row(change))
+                    .map_err(no_definition)?;
+                Ok(Some(Event::Transaction(txn)))
+            }
+        }
+    }
+
+    /// The tables that the DDLs before `commit_ts` have left.
+    fn schema_before(&self, commit_ts: CommitTs) -> Result<TextSchema, Error> {
+        // Missing files at the start do no harm: a table is known only if the files have its CREATE TABLE.
+        let hides_ddls = |gap: &&Gap| gap.range.after > CommitTs::ZERO && gap.range.through < commit_ts;
+        if let Some(gap) = self.archive.gaps().iter().find(hides_ddls).filter(|_| !self.allow_corrupt) {
+            let why = format!(
+                "an earlier DDL may be lost, because {}; -allow-gaps assumes that none is",
+                gap.reason
+            );
+            return Err(Error::NoDefinition { commit_ts, why });
+        }
+        let (mut schema, mut decoder) = (TextSchema::default(), Decoder::as_written());
+        let earlier = Range { after: CommitTs::ZERO, through: commit_ts.ts().prev().into() };
+        let mut records = self.archive.records(earlier);
+        while let Some(part) = if self.allow_corrupt { records.next_intact()? } else { records.next()? } {
+            if part.binlog.ddl_query.is_some()
+                && let Some(Event::Ddl(mut ddl)) = decoder.events(part)?.pop()
+            {
+                // The schema remembers the error, in case the range needs the table.
+                let _ = schema.complete_ddl(&mut ddl);
+            }
+        }
+        Ok(schema)
+    }
+}
+
+/// Whether the filter selects a DDL that has only its text.
+fn selects_text(filter: &TableFilter, ddl: &Ddl) -> bool {
+    let statement = Statement::parse(&ddl.query);
+    match &statement.subject {
+        Subject::Database { name, drop: false } => filter.needs_database(name),
+        Subject::Database { name, drop: true } => filter.allows(name, ""),
+        Subject::Tables(tables) => tables
+            .iter()
+            .any(|(database, table)| filter.allows(database.as_deref().unwrap_or_default(), table)),
+        Subject::Other => filter.allows(statement.database.as_deref().unwrap_or_default(), ""),
+    }
+}
