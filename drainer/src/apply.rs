@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use crate::Error;
 use crate::context::Context;
+use crate::destination::Output;
 use crate::relay::{self, Blocking, Ready};
 
 /// The shortest time between two checkpoints, except after a DDL.
@@ -96,7 +97,7 @@ impl Applier {
         loop {
             let is_unsaved = self.applied_position != self.saved_position;
             // The sink waits for its uploads, for example in an outage of the bucket.
-            let is_stalled = self.submitted.is_empty() && !self.sink.has_room();
+            let is_stalled = self.submitted.is_empty() && !self.can_submit();
             let after = self.applied_position.commit_ts;
             self.context.metrics.set_queue_sizes(
                 batches.len(),
@@ -117,7 +118,7 @@ impl Applier {
                     let ticket = finished.map_err(|source| Error::ApplyFailed { after, source })?;
                     self.finish_events(ticket).await?;
                 }
-                received = batches.recv(), if self.sink.has_room() => {
+                received = batches.recv(), if self.can_submit() => {
                     let Some(first_batch) = received else { break };
                     if self.context.stop.is_cancelled() {
                         let deadline = *stop_deadline.get_or_insert(Instant::now() + rest_timeout);
@@ -142,6 +143,12 @@ impl Applier {
         self.sink.close().await.map_err(|source| Error::ApplyFailed { after, source })
     }
 
+    fn can_submit(&self) -> bool {
+        // A sink for TiDB sometimes waits for a checkpoint at its last event. That needs the rest of the transaction.
+        let is_database = matches!(self.context.settings.destination, Output::Database(_));
+        self.sink.has_room() || is_database && self.is_mid_transaction && self.submitted.is_empty()
+    }
+
     /// Submits the events of several batches together. Their memory stays reserved until they are durable.
     async fn submit(&mut self, mut batches: Vec<EventBatch>) -> Result<(), Error> {
         let mut events: Vec<Event> = Vec::new();
@@ -152,6 +159,12 @@ impl Applier {
         let Some(last_batch) = batches.last() else { return Ok(()) };
         let (complete_through, schema_version) = (last_batch.complete_through, last_batch.schema_version);
         self.is_mid_transaction = last_batch.has_events_above;
+        // The relay log drops a DDL that is not applied. But the operator may have made that change by hand.
+        let is_skipped_ddl = |event: &Event| matches!(event, Event::Ddl(ddl) if ddl.changes.is_empty());
+        if self.relay.is_some() && events.iter().any(is_skipped_ddl) {
+            self.wait_for_sink(0).await?;
+            self.sink.reread_tables();
+        }
         if let Some(relay) = &mut self.relay {
             events = match relay.run(move |log| log.write(events, complete_through)).await? {
                 Ready::Events(events) => events,

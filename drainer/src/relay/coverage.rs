@@ -6,13 +6,14 @@ use std::path::Path;
 use std::{fs, io};
 
 use binlog_cli::replace_file;
+use binlog_sink::Checkpoint;
 use binlog_types::{ClusterId, CommitTs};
 use serde::{Deserialize, Serialize};
 
 use super::error::RelayError;
 
 /// The Go version ignores files whose names end with `checkpoint`.
-const FILE_NAME: &str = "relay.checkpoint";
+pub(super) const FILE_NAME: &str = "relay.checkpoint";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Coverage {
@@ -27,9 +28,16 @@ pub(super) struct Coverage {
     pub(super) through: CommitTs,
     /// The destination may have changes up to here that were applied before the log began.
     pub(super) needed_through: CommitTs,
+    /// Whether the checkpoint at `through` is consistent.
+    pub(super) is_consistent: bool,
 }
 
 impl Coverage {
+    /// Whether a drainer has begun to apply events after a clean stop, without writing to this log.
+    pub(super) fn was_bypassed(self, checkpoint: Checkpoint) -> bool {
+        self.is_consistent && !checkpoint.consistent && checkpoint.commit_ts == self.through
+    }
+
     /// `None`: there is no file. The Go version writes none.
     pub(super) fn load(dir: &Path) -> Result<Option<Self>, RelayError> {
         let path = dir.join(FILE_NAME);

@@ -96,6 +96,14 @@ pub enum RelayError {
         /// The destination has no changes above this.
         needed: CommitTs,
     },
+    /// A drainer without the log has changed the destination since the log ended.
+    #[error(
+        "the relay log ends with a clean stop at {checkpoint}, but a drainer without this log has run since, and was killed. Only the source can repair the destination"
+    )]
+    Bypassed {
+        /// The destination's checkpoint.
+        checkpoint: CommitTs,
+    },
     /// It is not known where the destination is.
     #[error("{0}")]
     NoCheckpoint(String),

@@ -44,7 +44,7 @@ pub(crate) struct Reader {
 }
 
 impl Reader {
-    /// Reads from `from` up to and including the commit_ts `through`.
+    /// Reads from `from` up to and including the commit_ts `through`, which the log must have. `CommitTs::MAX`: to its end.
     pub(super) fn open(
         dir: &Path,
         from: Bookmark,
@@ -100,6 +100,11 @@ impl Reader {
             }
             self.record = if self.complete.commit_ts < self.through { self.next_record()? } else { None };
             if self.record.is_none() {
+                if self.through < CommitTs::MAX && self.complete.commit_ts < self.through {
+                    let (path, offset, through) =
+                        (self.dir.clone(), self.complete.offset, self.complete.commit_ts);
+                    return Err(RelayError::Damaged { path, offset, through });
+                }
                 return Ok(None);
             }
         }

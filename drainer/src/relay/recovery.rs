@@ -51,6 +51,11 @@ pub(crate) async fn recover(
         }
         opened => opened?,
     };
+    if end == position
+        && coverage.zip(checkpoint).is_some_and(|(log, checkpoint)| log.was_bypassed(checkpoint))
+    {
+        return Err(RelayError::Bypassed { checkpoint: position }.into());
+    }
     let saved_skips = ReaderStateFile::open(&settings.data_dir, cluster, settings.accepted.clone())?.skips();
     let saved_skips = saved_skips.into_iter().map(|skip| skip.commit_ts());
     let mut recovery = Recovery {
@@ -136,6 +141,10 @@ impl Recovery<'_> {
             }
             for decoded in events {
                 match decoded {
+                    // It only borrows the commit_ts of the next event.
+                    Decoded::Exact(Event::Ddl(ddl)) if ddl.early_index_drop => {
+                        self.events.push(Event::Ddl(ddl))
+                    }
                     Decoded::Exact(event) | Decoded::Partial(event)
                         if self.skipped.contains(&event.commit_ts()) =>
                     {

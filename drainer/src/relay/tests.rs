@@ -238,3 +238,37 @@ fn files_of_others_are_refused_and_kept() {
     let refused = try_open(dir.path(), ONE_FILE, checkpoint(5, true), 2);
     assert!(matches!(refused, Err(RelayError::OtherCluster { .. })), "{refused:?}");
 }
+
+#[test]
+fn a_transaction_that_has_vanished_from_the_log_is_an_error() {
+    let dir = tempdir().unwrap();
+    let mut log = open(dir.path(), ONE_FILE);
+    write(&mut log, &[chunk(10, 0, Some(1))], 9);
+    fs::remove_file(&list_files(dir.path()).unwrap()[0].path).unwrap();
+    let Ready::InLog(mut reader) = log.write(vec![chunk(10, 1, None)], ts(10)).unwrap() else { panic!() };
+    assert!(matches!(reader.next_events(), Err(RelayError::Damaged { .. })));
+}
+
+#[test]
+fn changes_that_the_log_lacks_keep_the_checkpoint_inconsistent() {
+    // After a clean stop at 10, a drainer without the log is killed, or somebody sets the checkpoint back.
+    for found in [checkpoint(10, false), checkpoint(3, true)] {
+        let dir = tempdir().unwrap();
+        let mut log = open(dir.path(), ONE_FILE);
+        write(&mut log, &[txn(10)], 10);
+        assert!(log.prepare_checkpoint(ts(5), checkpoint(10, true)).unwrap().consistent);
+        let mut log = try_open(dir.path(), ONE_FILE, found, 1).unwrap();
+        let next = Checkpoint { consistent: true, ..found };
+        assert!(!log.prepare_checkpoint(found.commit_ts, next).unwrap().consistent, "{found:?}");
+    }
+}
+
+#[test]
+fn the_log_of_a_killed_drainer_is_kept_when_it_is_replaced() {
+    let dir = tempdir().unwrap();
+    write(&mut open(dir.path(), ONE_FILE), &[txn(10)], 10);
+    fs::remove_file(dir.path().join("relay.checkpoint")).unwrap();
+    try_open(dir.path(), ONE_FILE, checkpoint(5, false), 1).unwrap();
+    let (reader, _) = open_reader(&dir.path().join(format!("replaced-{NOW}")), None, ts(5)).unwrap();
+    assert_eq!(read_all(reader), [txn(10)]);
+}

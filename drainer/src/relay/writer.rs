@@ -14,7 +14,7 @@ use binlog_sink::Checkpoint;
 use binlog_types::{ClusterId, CommitTs};
 use prost::Message as _;
 
-use super::coverage::Coverage;
+use super::coverage::{self, Coverage};
 use super::error::RelayError;
 use super::reader::{Bookmark, Reader};
 use super::survey::Survey;
@@ -83,7 +83,12 @@ impl Writer {
         let position = start.checkpoint.map(|checkpoint| checkpoint.commit_ts).or(start.initial_commit_ts);
         let survey = position.filter(|_| old.is_some()).map(|position| Survey::take(dir, old, position));
         let (coverage, end) = match survey {
-            Some(Ok(Survey { coverage: Some(coverage), end, .. })) => (coverage, end),
+            Some(Ok(Survey { coverage: Some(coverage), end, .. })) => {
+                let was_bypassed =
+                    start.checkpoint.is_some_and(|checkpoint| coverage.was_bypassed(checkpoint));
+                let needed_through = if was_bypassed { start.now } else { coverage.needed_through };
+                (Coverage { needed_through, ..coverage }, end)
+            }
             Some(Err(error @ RelayError::File { .. })) => return Err(error),
             unusable => {
                 if let Some(Err(why)) = unusable {
@@ -91,13 +96,19 @@ impl Writer {
                 }
                 let first_file = files.last().map_or(0, |file| file.name.index + 1);
                 let was_killed = start.checkpoint.is_some_and(|checkpoint| !checkpoint.consistent);
+                if start.checkpoint.is_none() || was_killed {
+                    keep_copy(dir, &files, start.now)?;
+                }
+                // Somebody may have set the checkpoint back.
+                let applied_through = old.map_or(CommitTs::ZERO, |old| old.through.max(old.needed_through));
                 let coverage = Coverage {
                     cluster: start.cluster,
                     compares_bytes: start.compares_bytes,
                     first_file,
                     after: position.unwrap_or(CommitTs::MAX),
                     through: position.unwrap_or_default(),
-                    needed_through: if was_killed { start.now } else { CommitTs::ZERO },
+                    needed_through: if was_killed { start.now } else { applied_through },
+                    is_consistent: false,
                 };
                 coverage.save(dir)?;
                 (coverage, Bookmark { commit_ts: coverage.through, file: first_file, offset: 0 })
@@ -169,7 +180,9 @@ impl Writer {
     ) -> Result<Checkpoint, RelayError> {
         let coverage = &mut self.coverage;
         coverage.after = coverage.after.min(next.commit_ts);
-        coverage.through = next.commit_ts;
+        let next =
+            Checkpoint { consistent: next.consistent && next.commit_ts >= self.earlier_runs_through, ..next };
+        (coverage.through, coverage.is_consistent) = (next.commit_ts, next.consistent);
         let mut obsolete = Vec::new();
         while let Some(file) = self.closed_files.pop_front_if(|file| file.through <= saved) {
             (coverage.first_file, coverage.after) = (file.index + 1, file.through);
@@ -177,7 +190,7 @@ impl Writer {
         }
         coverage.save(&self.options.dir)?;
         obsolete.iter().try_for_each(|path| delete(path))?;
-        Ok(Checkpoint { consistent: next.consistent && next.commit_ts >= self.earlier_runs_through, ..next })
+        Ok(next)
     }
 
     /// Removes the events that are held back. The Go version cannot continue after an incomplete record.
@@ -232,7 +245,6 @@ fn check_owner(
     if let Some(file) = files.iter().find(|file| file.name.text.contains('.')) {
         return Err(foreign(format!("{} is compressed", file.name)));
     }
-    let is_empty = |file: &FileInfo| fs::metadata(&file.path).is_ok_and(|metadata| metadata.len() == 0);
     match coverage {
         Some(Coverage { cluster: found, .. }) if found != cluster => {
             Err(RelayError::OtherCluster { dir: dir.to_owned(), found, expected: cluster })
@@ -244,6 +256,27 @@ fn check_owner(
         },
         _ => Ok(()),
     }
+}
+
+/// Keeps a log that is about to be replaced. It may be the only way to repair the destination.
+fn keep_copy(dir: &Path, files: &[FileInfo], now: CommitTs) -> Result<(), RelayError> {
+    if files.iter().all(is_empty) {
+        return Ok(());
+    }
+    let copy = dir.join(format!("replaced-{now}"));
+    fs::create_dir_all(&copy).map_err(RelayError::file("create", &copy))?;
+    let names = files.iter().map(|file| file.name.text.as_str()).chain([coverage::FILE_NAME]);
+    for name in names.filter(|name| dir.join(name).exists() && !copy.join(name).exists()) {
+        fs::hard_link(dir.join(name), copy.join(name))
+            .map_err(RelayError::file("create", &copy.join(name)))?;
+    }
+    fs::File::open(&copy).and_then(|dir| dir.sync_all()).map_err(RelayError::file("write", &copy))?;
+    tracing::warn!(dir = %copy.display(), "keeping the old relay log; delete it when the drainer has caught up");
+    Ok(())
+}
+
+fn is_empty(file: &FileInfo) -> bool {
+    fs::metadata(&file.path).is_ok_and(|metadata| metadata.len() == 0)
 }
 
 /// Also syncs the file: a killed drainer may have left records that are not durable yet.

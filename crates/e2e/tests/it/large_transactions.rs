@@ -103,3 +103,24 @@ async fn large_transactions_are_replicated_restored_and_printed() {
         (0..2).map(|number| format!("--store={}", folder.path().join(format!("pump{number}")).display()));
     assert_eq!(count_dumped_changes(&stores.chain([stop]).collect::<Vec<_>>()), changes);
 }
+
+/// With TiDB, the drainer wants a checkpoint at its last event right after the start, and then once a minute.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tidb_destination_does_not_stall_in_a_large_transaction() {
+    let folder = tempfile::tempdir().unwrap();
+    let _pumps = start_pumps(folder.path(), 1);
+    let mut source = Source::connect(&folder.path().join("cluster"), 1).await.unwrap();
+    let table = |id, version| {
+        let table = TableBuilder::new(id, "many", version).column("id", ColumnType::bigint());
+        table.column("d", ColumnType::varchar(2000)).primary_key(&["id"]).build()
+    };
+    source.create(table).await.unwrap();
+    let server = Mariadb::start_with(&["--version=8.0.11-TiDB-v8.5.3"]).unwrap();
+    let to = format!("host = \"127.0.0.1\"\nport = {}\nuser = \"root\"", server.port());
+    let mut drainer = start_drainer(folder.path(), "mysql", &to, &[]);
+    wait_for_checkpoint(&mut drainer, source.last_commit(), || checkpoint(&server));
+    drainer.kill9();
+    source.put("many", rows(1..=10_000, |id| row(id, "x".repeat(2000)))).await.unwrap();
+    let mut drainer = start_drainer(folder.path(), "mysql", &to, &[]);
+    wait_for_checkpoint(&mut drainer, source.last_commit(), || checkpoint(&server));
+}
