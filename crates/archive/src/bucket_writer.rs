@@ -65,8 +65,15 @@ impl BucketWriter {
         let bucket = Bucket::open(&options.url)?;
         let lock = bucket.lock(&options.owner)?;
         let (copies, clock) = (spool::prepare(&spool.dir, &bucket)?, spool.clock.clone());
+        let sizes =
+            || copies.iter().map(|path| fs::metadata(path).map(|file| file.len()).ok()).collect::<Vec<_>>();
+        let sizes_before = sizes();
         // Objects are complete, so the writer needs no checkpoint to tell what a crash has damaged.
         let mut writer = Writer::open(WriterOptions { max_file_bytes: u64::MAX, ..spool }, None)?;
+        if let (Some(last), true) = (copies.last(), sizes() != sizes_before) {
+            let name = last.file_name().unwrap_or_default().to_string_lossy();
+            return Err(Error::IncompleteObject { url: options.url.join(&name).without_options() });
+        }
         if copies.iter().any(|path| path == writer.path()) {
             writer.next_file()?;
         }

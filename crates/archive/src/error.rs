@@ -31,6 +31,14 @@ pub enum Error {
     /// The thread that uploads has panicked, or has reported its error before.
     #[error("the upload of the binlog files has failed; start again to continue from the checkpoint")]
     UploadsEnded,
+    /// The last object was copied from the directory of a killed drainer.
+    #[error(
+        "{url} ends with an incomplete record, and an object cannot be repaired. Start a drainer on the directory that it came from, pause it, and copy the file again"
+    )]
+    IncompleteObject {
+        /// The object.
+        url: String,
+    },
     /// A few rows are larger than a record can be.
     #[error("the rows of the transaction at commit_ts {commit_ts} are too large for a record of 2 GiB")]
     TooLarge {

@@ -9,6 +9,8 @@ use std::path::{Path, PathBuf};
 
 use binlog_bucket::{Bucket, Object};
 use binlog_types::CommitTs;
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
 
 use crate::directory::list_files;
 use crate::{Error, FileInfo, FileName};
@@ -25,7 +27,9 @@ pub(crate) fn list_objects(bucket: &Bucket) -> Result<Vec<(FileName, Object)>, E
 
 /// Gives a synced file its final name, durably.
 pub(crate) fn close_file(path: &Path, index: u64, first: CommitTs) -> Result<FileInfo, Error> {
-    let text = format!("{}-{first}", path.file_name().unwrap_or_default().display());
+    // The name does not depend on the writer. So if two upload the same number, one of them fails.
+    let time = Timestamp::from_millisecond(first.ts().physical() as i64).unwrap_or_default();
+    let text = format!("{}-{first}", FileName::new(index, TimeZone::UTC.to_datetime(time)));
     let closed = path.with_file_name(&text);
     let rename = || {
         fs::rename(path, &closed)?;

@@ -31,7 +31,6 @@ impl Setup {
     }
 
     fn open_in(&self, spool: &Path) -> Result<BucketWriter, Error> {
-        // Each run gives its files other names.
         self.clock.advance(Duration::from_secs(1));
         let (url, owner) = (self.store.url("files").parse().unwrap(), "the test".to_owned());
         let upload = UploadOptions { url, owner, object_bytes: OBJECT_BYTES as u64, object_age: AGE };
