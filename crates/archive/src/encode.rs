@@ -93,7 +93,10 @@ impl Encoder {
     }
 
     /// Appends row changes to the payload of a transaction. Protobuf merges the results of several calls.
-    pub(crate) fn changes(&mut self, changes: &[RowChange], out: &mut Vec<u8>) {
+    ///
+    /// Returns the size of the rows alone. It does not depend on which definitions the file already has.
+    pub(crate) fn changes(&mut self, changes: &[RowChange], out: &mut Vec<u8>) -> u64 {
+        let mut row_bytes = 0;
         for changes in changes.chunk_by(|a, b| is_same(&a.table, &b.table)) {
             let Some(RowChange { table, .. }) = changes.first() else { continue };
             let layout = match self.layouts.entry(table.table.id) {
@@ -104,17 +107,21 @@ impl Encoder {
                     entry.insert_entry(Layout::new(table)).into_mut()
                 }
             };
+            let start = out.len();
             put_nested(BINLOG_DML_DATA, out, |out| {
                 for RowChange { kind, .. } in changes {
                     put_nested(DML_DATA_EVENTS, out, |out| layout.put_event(kind, &self.zone, out));
                 }
             });
+            row_bytes += (out.len() - start) as u64;
         }
+        row_bytes
     }
 
-    /// Appends the note that the transaction continues in the next record.
-    pub(crate) fn continuation(out: &mut Vec<u8>) {
-        out.extend(RecordDetails::continuation().encode_to_vec());
+    /// Appends the note that the next record has the same commit_ts, and whether it continues this transaction.
+    pub(crate) fn continuation(is_continued: bool, out: &mut Vec<u8>) {
+        let details = RecordDetails { is_continued, shares_commit_ts: true, ..RecordDetails::default() };
+        out.extend(details.encode_to_vec());
     }
 }
 

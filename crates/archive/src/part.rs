@@ -33,6 +33,8 @@ pub struct Part {
     pub ddls: Vec<Ddl>,
     pub(crate) schema_version: SchemaVersion,
     pub(crate) chunk: Chunk,
+    /// Whether the next record has the same commit_ts.
+    pub(crate) shares_commit_ts: bool,
     /// The definition for each row. `None`: the Go version wrote the row, or the definition was in a corrupt record.
     pub(crate) tables: Vec<Option<TableRef>>,
 }
@@ -83,7 +85,19 @@ impl Part {
         let chunk = Chunk { before: 0, through: details.is_continued.then_some(tables.len() as u64) };
         let (start_ts, schema_version) =
             (StartTs::new(details.start_ts), SchemaVersion(details.schema_version));
-        Ok(Part { path, offset, bytes, binlog, start_ts, ddls, schema_version, chunk, tables })
+        let shares_commit_ts = details.shares_commit_ts;
+        Ok(Part {
+            path,
+            offset,
+            bytes,
+            binlog,
+            start_ts,
+            ddls,
+            schema_version,
+            chunk,
+            shares_commit_ts,
+            tables,
+        })
     }
 
     /// The record's commit_ts.

@@ -26,12 +26,9 @@ pub(crate) struct RecordDetails {
     /// The next record has more rows of this transaction.
     #[prost(bool, tag = "105")]
     pub(crate) is_continued: bool,
-}
-
-impl RecordDetails {
-    pub(crate) fn continuation() -> Self {
-        RecordDetails { is_continued: true, ..RecordDetails::default() }
-    }
+    /// The next record has the same commit_ts.
+    #[prost(bool, tag = "106")]
+    pub(crate) shares_commit_ts: bool,
 }
 
 /// A second view of `pb_binlog.DMLData`.

@@ -46,6 +46,8 @@ pub struct Records {
     record: Option<CurrentRecord>,
     /// The identity of a transaction that continues in the next part, and the number of its rows so far.
     continued: Option<((CommitTs, StartTs), u64)>,
+    /// The commit_ts of the last part, if more with this commit_ts must follow.
+    unfinished: Option<CommitTs>,
     spool_dir: PathBuf,
     /// The last file that is not empty.
     last_file: Option<PathBuf>,
@@ -83,6 +85,7 @@ impl Records {
             definitions: Definitions::new(),
             record: None,
             continued: None,
+            unfinished: None,
             spool_dir,
             last_file,
             range,
@@ -104,9 +107,9 @@ impl Records {
         self.early_end.as_ref()
     }
 
-    /// The commit_ts of the last whole transaction or DDL so far, including those before the range.
+    /// The last commit_ts of which all records are read, including those before the range.
     pub fn complete_through(&self) -> CommitTs {
-        self.continued.map_or(self.highest_commit_ts, |((commit_ts, _), _)| commit_ts.ts().prev().into())
+        self.unfinished.map_or(self.highest_commit_ts, |commit_ts| commit_ts.ts().prev().into())
     }
 
     /// Whether our drainer has written the last record so far.
@@ -131,6 +134,7 @@ impl Records {
             let before = continued.map_or(0, |(_, rows)| rows);
             part.chunk = Chunk { before, through: part.chunk.through.map(|rows| before + rows) };
             self.continued = part.chunk.through.map(|rows| (identity, rows));
+            self.unfinished = (self.continued.is_some() || part.shares_commit_ts).then_some(identity.0);
             if part.commit_ts() > self.range.through {
                 (self.early_end, self.record, self.ended) = (None, None, true);
             } else if part.commit_ts() > self.range.after {

@@ -59,7 +59,7 @@ impl Fields {
         while self.from.limit() > 0 {
             let is_row = self.rows_end.is_some_and(|end| self.from.limit() > end);
             if is_row && has_rows && part.len() >= PART_BYTES {
-                part.extend(RecordDetails::continuation().encode_to_vec());
+                part.extend(RecordDetails { is_continued: true, ..RecordDetails::default() }.encode_to_vec());
                 break;
             }
             let key = self.varint()?;

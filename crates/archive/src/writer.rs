@@ -57,6 +57,8 @@ struct Unfinished {
     commit_ts: CommitTs,
     start_ts: StartTs,
     bytes: u64,
+    /// The size of its rows alone. It decides where a record ends, so that each run decides the same.
+    row_bytes: u64,
     /// The files already have this record.
     is_skipped: bool,
 }
@@ -110,7 +112,7 @@ impl Writer {
             }
             Event::Ddl(ddl) => {
                 let Some(query) = ddl_query(ddl) else { return Ok(()) };
-                self.finish_record()?;
+                self.finish_record_before(ddl.commit_ts, false)?;
                 self.encoder.ddl(ddl, query, &mut self.payload);
                 self.add_payload(ddl.commit_ts, ddl.start_ts)?;
                 self.finish_record()
@@ -120,19 +122,15 @@ impl Writer {
                 let is_same =
                     |record: &&Unfinished| (record.commit_ts, record.start_ts) == (commit_ts, start_ts);
                 for changes in transaction.changes.chunks(CHANGES_AT_ONCE) {
-                    let written = self.unfinished.as_ref().filter(is_same).map(|record| record.bytes);
+                    let written = self.unfinished.as_ref().filter(is_same).map(|record| record.row_bytes);
                     // Protobuf limits the size of a record. A larger transaction continues in the next one.
                     let is_full = written.is_some_and(|bytes| bytes >= MAX_PAYLOAD / 4 * 3);
-                    if is_full {
-                        Encoder::continuation(&mut self.payload);
-                        self.add_payload(commit_ts, start_ts)?;
-                    }
                     if is_full || written.is_none() {
-                        self.finish_record()?;
+                        self.finish_record_before(commit_ts, is_full)?;
                         self.encoder.transaction_start(transaction, self.index, &mut self.payload);
                     }
-                    self.encoder.changes(changes, &mut self.payload);
-                    self.add_payload(commit_ts, start_ts)?;
+                    let row_bytes = self.encoder.changes(changes, &mut self.payload);
+                    self.add_payload(commit_ts, start_ts)?.row_bytes += row_bytes;
                 }
                 Ok(())
             }
@@ -177,7 +175,7 @@ impl Writer {
     }
 
     /// Moves `payload` to the unfinished record. Begins a record if there is none.
-    fn add_payload(&mut self, commit_ts: CommitTs, start_ts: StartTs) -> Result<(), Error> {
+    fn add_payload(&mut self, commit_ts: CommitTs, start_ts: StartTs) -> Result<&mut Unfinished, Error> {
         let existing = &mut self.existing;
         let record = self.unfinished.get_or_insert_with(|| {
             let is_among_last = commit_ts == existing.commit_ts && existing.count > 0;
@@ -186,6 +184,7 @@ impl Writer {
                 commit_ts,
                 start_ts,
                 bytes: 0,
+                row_bytes: 0,
                 is_skipped: is_among_last || commit_ts < existing.commit_ts,
             }
         });
@@ -197,20 +196,37 @@ impl Writer {
             self.file.add(&self.payload).map_err(Error::writing(&self.path))?;
         }
         self.payload.clear();
-        Ok(())
+        Ok(record)
     }
 
+    /// Finishes the record, because one with the commit_ts `next` follows. If they share it, they stay in one file. So a
+    /// missing file never hides a part of a commit_ts.
+    fn finish_record_before(&mut self, next: CommitTs, is_continued: bool) -> Result<(), Error> {
+        let Some(record) = self.unfinished.as_ref().filter(|record| record.commit_ts == next) else {
+            return self.finish_record();
+        };
+        Encoder::continuation(is_continued, &mut self.payload);
+        self.add_payload(next, record.start_ts)?;
+        self.end_record().map(drop)
+    }
+
+    /// Finishes the record, and the file if it is full.
     fn finish_record(&mut self) -> Result<(), Error> {
-        let Some(record) = self.unfinished.take() else { return Ok(()) };
-        if record.is_skipped {
-            self.encoder.forget_tables();
-            return Ok(());
-        }
-        self.file.finish().map_err(Error::writing(&self.path))?;
-        if self.file.len() >= self.options.max_file_bytes {
+        if self.end_record()? && self.file.len() >= self.options.max_file_bytes {
             self.next_file()?;
         }
         Ok(())
+    }
+
+    /// Returns whether a record was written.
+    fn end_record(&mut self) -> Result<bool, Error> {
+        let Some(record) = self.unfinished.take() else { return Ok(false) };
+        if record.is_skipped {
+            self.encoder.forget_tables();
+        } else {
+            self.file.finish().map_err(Error::writing(&self.path))?;
+        }
+        Ok(!record.is_skipped)
     }
 
     /// Syncs the current file, and begins the next one. No record may be unfinished. Returns the number and the path of

@@ -206,3 +206,26 @@ fn a_foreign_file_with_the_name_of_a_binlog_file_is_not_cut_off() {
     assert!(refused.contains("binlog-0000000000000000") && refused.contains("move it away"), "{refused}");
     assert_eq!(fs::read(&paths(dir.path())[0]).unwrap(), b"a letter");
 }
+
+#[test]
+fn a_commit_ts_is_complete_only_with_its_last_transaction() {
+    let dir = tempfile::tempdir().unwrap();
+    let second = |mut event: Event| {
+        if let Event::Transaction(transaction) = &mut event {
+            transaction.start_ts = StartTs::new(1);
+        }
+        event
+    };
+    let events = [text(10, 1, 1), text(20, 2, 1), second(text(20, 3, 1))];
+    for synced in [19, 20] {
+        let mut writer = Writer::open(options(dir.path(), 1), Some(CommitTs::new(19))).unwrap();
+        events.iter().for_each(|event| writer.append(event).unwrap());
+        writer.sync(CommitTs::new(synced)).unwrap();
+        writer.close().unwrap();
+        let mut records = Archive::open(dir.path()).unwrap().records(all());
+        while records.next().unwrap().is_some() {}
+        assert_eq!(records.complete_through().raw(), synced);
+    }
+    let firsts = Archive::open(dir.path()).unwrap().files().iter().filter_map(|file| file.first).count();
+    assert_eq!((firsts, records(dir.path()).len()), (2, 3), "the records of a commit_ts are in one file");
+}

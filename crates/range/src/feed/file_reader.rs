@@ -1,7 +1,8 @@
 //! Reads a range of binlog files, and makes batches of their events.
 
 use binlog_archive::{
-    Archive, Decoder, Error as ArchiveError, Part, Records, Statement, Subject, TextSchema, has_definition,
+    Archive, Decoder, Error as ArchiveError, Part, Records, Statement, StatementEffect, Subject, TextSchema,
+    has_definition,
 };
 use binlog_catalog::{Ddl, Event, TableFilter};
 use binlog_pull::filter_event;
@@ -177,6 +178,17 @@ impl FileReader {
 /// Whether the filter selects a DDL that has only its text.
 fn selects_text(filter: &TableFilter, ddl: &Ddl) -> bool {
     let statement = Statement::parse(&ddl.query);
+    // These also change the rows of other tables than their subject.
+    let changes_selected_rows = |effect: &StatementEffect| match effect {
+        StatementEffect::FlashbackCluster => true,
+        StatementEffect::ChangePartitions((database, table)) => {
+            filter.allows(database.as_deref().unwrap_or_default(), table)
+        }
+        _ => false,
+    };
+    if statement.effects().iter().any(changes_selected_rows) {
+        return true;
+    }
     match &statement.subject {
         Subject::Database { name, drop: false } => filter.needs_database(name),
         Subject::Database { name, drop: true } => filter.allows(name, ""),
