@@ -2,9 +2,9 @@
 //!
 //! A closed file has its final name, which ends with the commit_ts of its first record. Its bytes no longer change.
 
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
-use std::os::unix::fs::DirBuilderExt as _;
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use binlog_bucket::{Bucket, Object};
@@ -58,9 +58,8 @@ pub(crate) fn prepare(dir: &Path, bucket: &Bucket) -> Result<Vec<PathBuf>, Error
     }
     let mut copies = Vec::new();
     for name in objects.iter().rev() {
-        let (path, mut object) = (dir.join(&name.text), bucket.reader(&name.text)?);
-        let copied = File::create_new(&path).and_then(|mut file| io::copy(&mut object, &mut file));
-        let bytes = copied.map_err(Error::writing(&path))?;
+        let path = dir.join(&name.text);
+        let bytes = download(bucket, &name.text, &path)?;
         copies.push(path);
         // Files that somebody has copied from a directory can end with an empty one.
         if bytes > 0 {
@@ -68,6 +67,20 @@ pub(crate) fn prepare(dir: &Path, bucket: &Bucket) -> Result<Vec<PathBuf>, Error
         }
     }
     Ok(copies)
+}
+
+/// Copies an object to `path`, and returns its size. An incomplete copy has another name, so that it never looks like a
+/// closed file.
+fn download(bucket: &Bucket, name: &str, path: &Path) -> Result<u64, Error> {
+    let (mut object, temporary) = (bucket.reader(name)?, path.with_file_name("download.tmp"));
+    tracing::info!(file = name, bytes = object.size(), "reading the last binlog file, to see where it ends");
+    let mut copy = || {
+        let mut file =
+            OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&temporary)?;
+        let bytes = io::copy(&mut object, &mut file)?;
+        fs::rename(&temporary, path).map(|()| bytes)
+    };
+    copy().map_err(|error| error.downcast().map_or_else(Error::writing(path), Error::Bucket))
 }
 
 /// The closed file that continues the objects. There is none if another writer has continued them since.

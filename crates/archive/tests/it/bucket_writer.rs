@@ -152,6 +152,23 @@ fn files_that_were_copied_from_a_directory_are_continued() {
 }
 
 #[test]
+fn a_download_that_fails_leaves_no_binlog_file() {
+    let (setup, key) = (Setup::new(), tempfile::NamedTempFile::new().unwrap());
+    fs::write(&key, "1f".repeat(32)).unwrap();
+    let url = format!("{}&key-file={}", setup.store.url("files"), key.path().display());
+    let open = |spool: &Path| {
+        let (url, owner) = (url.parse().unwrap(), "the test".to_owned());
+        BucketWriter::open(options(spool, 1), UploadOptions { url, owner, object_bytes: 1, object_age: AGE })
+    };
+    write(open(setup.spool.path()).unwrap(), [1]);
+    assert_eq!(read(url.as_ref(), all()).0, [1]);
+    fs::write(&key, "2e".repeat(32)).unwrap();
+    let error = open(setup.spool.path()).unwrap_err();
+    assert!(matches!(error, Error::Bucket(_)) && error.to_string().contains("another key file"), "{error}");
+    assert!(matches!(Archive::open(setup.spool.path()), Err(Error::NoFile { .. })));
+}
+
+#[test]
 fn an_outage_holds_the_writer_back_and_loses_nothing() {
     let setup = Setup::new();
     let mut writer = setup.open();
