@@ -335,6 +335,9 @@ impl DestinationFlags {
             ("sqlite", _) if self.dest_path.as_os_str().is_empty() => {
                 invalid("-dest-type sqlite needs -dest-path=FILE; or write -into sqlite:FILE")
             }
+            ("sqlite", _) if binlog_bucket::is_url(&self.dest_path.to_string_lossy()) => {
+                invalid("the SQLite file must be a local file, but it is a URL")
+            }
             ("sqlite", _) => {
                 Ok(DestinationSettings::Database(Box::new(Destination::Sqlite(self.dest_path.clone()))))
             }
