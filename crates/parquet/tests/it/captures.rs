@@ -53,8 +53,8 @@ fn from_files(capture: &str) -> Vec<Transaction> {
     let everything = Range { after: CommitTs::ZERO, through: CommitTs::MAX };
     let mut records = Archive::open(dir.path()).unwrap().records(everything);
     let (mut decoder, mut transactions) = (Decoder::typed(TimeZone::UTC), Vec::new());
-    while let Some((path, record, binlog)) = records.next().unwrap() {
-        if let Event::Transaction(txn) = decoder.event(&path, &record, binlog).unwrap() {
+    while let Some(part) = records.next().unwrap() {
+        if let Some(Event::Transaction(txn)) = decoder.events(part).unwrap().pop() {
             transactions.push(txn);
         }
     }
