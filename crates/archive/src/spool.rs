@@ -86,6 +86,7 @@ fn download(bucket: &Bucket, name: &str, path: &Path) -> Result<u64, Error> {
 /// The closed file that continues the objects. There is none if another writer has continued them since.
 fn interrupted_upload<'a>(files: &'a [FileInfo], objects: &[FileName]) -> Option<&'a FileInfo> {
     let next_index = objects.last().map_or(0, |name| name.index + 1);
-    let file = files.iter().find(|file| objects.binary_search(&file.name).is_err())?;
-    Some(file).filter(|file| file.name.index == next_index && file.name.first.is_some())
+    // Only the oldest file can have been under way. A later one may not fit: another writer gives its objects the same
+    // names, but can end them elsewhere.
+    files.first().filter(|file| file.name.index == next_index && file.name.first.is_some())
 }
