@@ -59,5 +59,6 @@ fn reparo_refuses_what_it_cannot_do() {
     let to_sqlite = ["-data-dir", "x", "-dest-type", "sqlite", "-dest-path", "y.db"];
     let output = reparo().args(to_sqlite).output().unwrap();
     assert_eq!(output.status.code(), Some(1));
-    assert!(text(&output.stderr).contains("cannot be restored into SQLite"), "{}", text(&output.stderr));
+    assert!(text(&output.stderr).contains("cannot read x: No such file"), "{}", text(&output.stderr));
+    assert!(!std::path::Path::new("y.db").exists(), "the destination is not created");
 }
