@@ -18,7 +18,7 @@
 //!
 //! Real servers and clients:
 //!
-//! - [`SqlServer`], [`Etcd`], [`S3Server`] and [`Process`] run real servers and our own programs.
+//! - [`SqlServer`], [`Etcd`], [`KafkaBroker`], [`S3Server`] and [`Process`] run real servers and our own programs.
 //! - [`Client`] writes to a pump, as TiDB does.
 //! - [`tidb_with_snapshots`] makes a MariaDB look like a TiDB that reads snapshots.
 //! - [`relay_from_outside`] connects as if from another machine.
@@ -35,6 +35,7 @@ mod etcd;
 mod fake_cluster;
 mod fake_pump;
 pub mod fixtures;
+mod kafka_broker;
 mod metrics;
 mod original_pump;
 mod process;
@@ -53,6 +54,7 @@ pub use contract::{keeps_contract, keeps_pull_contract};
 pub use etcd::Etcd;
 pub use fake_cluster::{FakeCluster, Outcome, RegionFault};
 pub use fake_pump::{CLUSTER, FakePump, PumpState};
+pub use kafka_broker::KafkaBroker;
 pub use metrics::missing_metrics;
 pub use original_pump::{OriginalPump, leave_value_log};
 pub use process::{Process, free_port, wait_for_port, wait_until};

@@ -12,6 +12,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use tempfile::TempDir;
 
+pub(crate) use self::kind::cache;
 pub use self::kind::{Mariadb, Mysql, ServerKind};
 use crate::{Process, free_port};
 

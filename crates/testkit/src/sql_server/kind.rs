@@ -139,7 +139,7 @@ impl ServerKind {
 }
 
 /// The directory in which `./dev` installs programs.
-fn cache() -> PathBuf {
+pub(crate) fn cache() -> PathBuf {
     let home = || Some(PathBuf::from(std::env::var_os("HOME")?).join(".cache"));
     let base = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from).or_else(home).unwrap_or_default();
     base.join("tidb-binlog")
