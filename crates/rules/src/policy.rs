@@ -55,9 +55,20 @@ fn dependencies_keep_to_the_policy() {
     let policy = policy();
     let licences = texts(&policy["licenses"]["allow"]);
     let registries = texts(&policy["sources"]["allow-registry"]);
-    let banned: Vec<&str> =
-        policy["bans"]["deny"].as_array().unwrap().iter().filter_map(|ban| ban["crate"].as_str()).collect();
-    for package in Metadata::load().packages {
+    let metadata = Metadata::load();
+    let mut banned = Vec::new();
+    for ban in policy["bans"]["deny"].as_array().unwrap() {
+        let name = ban["crate"].as_str().unwrap();
+        // Only its wrappers may use such a crate.
+        let Some(wrappers) = ban.get("wrappers").map(texts) else {
+            banned.push(name);
+            continue;
+        };
+        for (user, _) in metadata.linked.iter().filter(|(_, linked)| linked.contains(name)) {
+            assert!(wrappers.contains(&user.as_str()), "deny.toml bans {name}, which {user} uses");
+        }
+    }
+    for package in metadata.packages {
         let name = &package.name;
         let exceptions = policy["licenses"]["exceptions"].as_array().unwrap().iter();
         let exceptions = exceptions.filter(|exception| exception["crate"].as_str() == Some(name));

@@ -1,0 +1,116 @@
+//! Turns the settings into a client of librdkafka, and passes its log on.
+
+use parking_lot::Mutex;
+use rdkafka::config::{FromClientConfigAndContext, RDKafkaLogLevel};
+use rdkafka::consumer::ConsumerContext;
+use rdkafka::error::KafkaError;
+use rdkafka::{ClientConfig, ClientContext};
+
+use crate::{ClientSettings, Error};
+
+impl ClientSettings {
+    /// Creates a producer, a consumer or an admin client. It connects later, in the background.
+    ///
+    /// The user's properties override `defaults`, and must not differ from `fixed`. List every name of a fixed property:
+    /// librdkafka has two for some.
+    ///
+    /// # Errors
+    /// When a property is unknown, has an invalid value, or differs from a fixed one.
+    pub fn create<C: ClientContext, T: FromClientConfigAndContext<C>>(
+        &self,
+        defaults: &[(&str, &str)],
+        fixed: &[(&str, &str)],
+        context: C,
+    ) -> Result<T, Error> {
+        self.config(defaults, fixed)?.create_with_context(context).map_err(setting_error)
+    }
+
+    /// Checks the names and values of the properties as [`Self::create`] does, but creates no client.
+    ///
+    /// # Errors
+    /// As [`Self::create`].
+    pub fn check(&self, fixed: &[(&str, &str)]) -> Result<(), Error> {
+        self.config(&[], fixed)?.create_native_config().map(drop).map_err(setting_error)
+    }
+
+    fn config(&self, defaults: &[(&str, &str)], fixed: &[(&str, &str)]) -> Result<ClientConfig, Error> {
+        let mut config = ClientConfig::new();
+        // Only the property `debug` makes librdkafka write at this level.
+        config.set_log_level(RDKafkaLogLevel::Debug);
+        config.set("bootstrap.servers", &self.addrs).set("client.id", &self.client_id);
+        config.set("socket.keepalive.enable", "true");
+        // Without a protocol, librdkafka would ignore the account.
+        let sasl = self.properties.iter().any(|(name, _)| name.starts_with("sasl."));
+        let protocol = match (sasl, self.tls.is_on()) {
+            (false, false) => "plaintext",
+            (false, true) => "ssl",
+            (true, false) => "sasl_plaintext",
+            (true, true) => "sasl_ssl",
+        };
+        config.set("security.protocol", protocol);
+        let files = [
+            ("ssl.ca.location", self.tls.ssl_ca.as_str()),
+            ("ssl.certificate.location", self.tls.ssl_cert.as_str()),
+            ("ssl.key.location", self.tls.ssl_key.as_str()),
+        ];
+        let files = files.into_iter().filter(|(_, path)| self.tls.is_on() && !path.is_empty());
+        for (name, value) in files.chain(defaults.iter().copied()).chain(self.properties.iter()) {
+            config.set(name, value);
+        }
+        for (name, value) in fixed {
+            if self.properties.get(name).is_some_and(|given| given != *value) {
+                return Err(Error::Setting(format!(
+                    "{name} is always {value:?}, so that no message is lost; remove it"
+                )));
+            }
+            config.set(*name, *value);
+        }
+        Ok(config)
+    }
+}
+
+fn setting_error(error: KafkaError) -> Error {
+    Error::Setting(match error {
+        // The text of this error contains the value, which may be a password.
+        KafkaError::ClientConfig(_, description, _, _) => description,
+        KafkaError::ClientCreation(description) => description,
+        other => other.to_string(),
+    })
+}
+
+/// Writes librdkafka's log to ours, and remembers why the last connection failed.
+#[derive(Debug, Default)]
+pub struct Context {
+    last_failure: Mutex<Option<String>>,
+}
+
+impl Context {
+    /// Why the last connection failed. A request that times out does not say that. librdkafka reports failures only while
+    /// its client is polled.
+    pub fn last_failure(&self) -> Option<String> {
+        self.last_failure.lock().clone()
+    }
+}
+
+impl ClientContext for Context {
+    fn log(&self, level: RDKafkaLogLevel, facility: &str, text: &str) {
+        // `error` gets failed connections, too. CONFWARN names properties that only another kind of client uses.
+        if matches!(facility, "FAIL" | "CONFWARN") || matches!(level, RDKafkaLogLevel::Debug) {
+            tracing::debug!(facility, text, "the Kafka client reports");
+        } else if matches!(level, RDKafkaLogLevel::Notice | RDKafkaLogLevel::Info) {
+            tracing::info!(facility, text, "the Kafka client reports");
+        } else {
+            tracing::warn!(facility, text, "the Kafka client reports");
+        }
+    }
+
+    fn error(&self, error: KafkaError, reason: &str) {
+        // This one follows each failure, and says less.
+        if error.rdkafka_error_code() != Some(rdkafka::types::RDKafkaErrorCode::AllBrokersDown) {
+            tracing::warn!(reason, "a request to Kafka has failed");
+            *self.last_failure.lock() = Some(reason.to_owned());
+        }
+    }
+}
+
+impl ConsumerContext for Context {}

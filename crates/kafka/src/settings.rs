@@ -1,0 +1,18 @@
+//! The settings that every client of Kafka needs.
+
+use binlog_types::TlsConfig;
+
+use crate::Properties;
+
+/// How to reach the brokers.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClientSettings {
+    /// Some of the brokers, as `HOST:PORT,…`.
+    pub addrs: String,
+    /// The name by which the brokers know this client.
+    pub client_id: String,
+    /// Turns TLS on, if it names an authority.
+    pub tls: TlsConfig,
+    /// All other settings, SASL among them. They override those above.
+    pub properties: Properties,
+}
