@@ -198,7 +198,7 @@ impl Applier {
         schema_version: SchemaVersion,
         batches: Vec<EventBatch>,
     ) -> Result<(), Error> {
-        if events.is_empty() && self.submitted.is_empty() {
+        if events.is_empty() && self.submitted.is_empty() && !self.sink.holds_events() {
             self.advance(complete_through, schema_version);
             return Ok(());
         }
@@ -206,7 +206,8 @@ impl Applier {
         let timer = (!events.is_empty()).then(|| self.context.metrics.apply_duration.start_timer());
         self.context.metrics.count_events(&events);
         let after = self.applied_position.commit_ts;
-        let ticket = self.sink.submit(events).await.map_err(|source| Error::ApplyFailed { after, source })?;
+        let submitted = self.sink.submit_through(events, complete_through).await;
+        let ticket = submitted.map_err(|source| Error::ApplyFailed { after, source })?;
         self.submitted.push_back(SubmittedEvents {
             ticket,
             complete_through,

@@ -272,6 +272,8 @@ pub struct Destination {
     pub kafka_max_message_size: i64,
     /// For db-type kafka.
     pub topic_name: String,
+    /// For db-type kafka: the `[syncer.to.kafka]` section.
+    pub kafka: binlog_kafka::Properties,
     /// For db-type oracle.
     pub oracle_service_name: String,
     /// For db-type oracle.

@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use binlog_cli::hostname;
-use binlog_sink::{FileDestination, MySqlDestination, UploadOptions};
+use binlog_sink::{FileDestination, MySqlDestination, TopicDestination, UploadOptions};
 use binlog_types::{ByteSize, parse_retention};
 
 use crate::settings::refuse;
-use crate::{Destination, Error, Syncer};
+use crate::{Destination, Error, Syncer, kafka};
 
 /// All SQL modes of MySQL and TiDB. [`sql_modes`] drops NO_BACKSLASH_ESCAPES.
 const SQL_MODES: [&str; 28] = [
@@ -52,6 +52,7 @@ const DEFAULT_OBJECT_AGE: Duration = Duration::from_secs(60);
 pub(crate) enum Output {
     Database(Box<binlog_sink::Destination>),
     Files(FileDestination),
+    Topic(Box<TopicDestination>),
 }
 
 /// Parses the destination's settings. `has_event_rules` is true if event rules are configured, which may skip DDLs.
@@ -69,6 +70,7 @@ pub(crate) fn parse(
         }
         "sqlite" => binlog_sink::Destination::Sqlite(PathBuf::from(&to.path)),
         "file" | "pb" => return parse_files(to, data_dir).map(Output::Files),
+        "kafka" => return Ok(Output::Topic(Box::new(kafka::parse(to, data_dir, env)?))),
         other => return refuse_type(other),
     };
     Ok(Output::Database(Box::new(database)))
@@ -76,16 +78,20 @@ pub(crate) fn parse(
 
 fn refuse_type<T>(db_type: &str) -> Result<T, Error> {
     refuse(match db_type {
-        "kafka" | "oracle" | "flash" => {
-            format!("db-type {db_type} is not supported yet; use mysql, tidb, sqlite or file")
+        "oracle" | "flash" => {
+            format!("db-type {db_type} is not supported yet; use mysql, tidb, sqlite, file or kafka")
         }
-        other => format!("unknown db-type {other:?}; use mysql, tidb, sqlite or file"),
+        other => format!("unknown db-type {other:?}; use mysql, tidb, sqlite, file or kafka"),
     })
 }
 
 /// Refuses an unsupported db-type before the settings that belong to it are checked.
 pub(crate) fn check_type(db_type: &str) -> Result<(), Error> {
-    if matches!(db_type, "mysql" | "tidb" | "sqlite" | "file" | "pb") { Ok(()) } else { refuse_type(db_type) }
+    if matches!(db_type, "mysql" | "tidb" | "sqlite" | "file" | "pb" | "kafka") {
+        Ok(())
+    } else {
+        refuse_type(db_type)
+    }
 }
 
 fn parse_files(to: &Destination, data_dir: &Path) -> Result<FileDestination, Error> {

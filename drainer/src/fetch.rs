@@ -74,7 +74,7 @@ async fn fetch(
         observer: Some(context.metrics.receive_observer()),
         skipped_commits: context.skipped_commits.clone(),
         // With one worker, a transaction is applied as a whole, so it has to be in memory as a whole.
-        spool_dir: (settings.workers > 1 || matches!(settings.destination, Output::Files(_)))
+        spool_dir: (settings.workers > 1 || !matches!(settings.destination, Output::Database(_)))
             .then(|| settings.data_dir.clone()),
         ..StreamOptions::default()
     };

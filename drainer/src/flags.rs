@@ -7,7 +7,7 @@ use binlog_cli::{Flag, FlagKind, Group, Program};
 pub const PROGRAM: Program = Program {
     name: "drainer",
     usage: "drainer [FLAGS]",
-    about: "Replicates the binlogs of a TiDB cluster from its pumps to another database.",
+    about: "Replicates the binlogs of a TiDB cluster from its pumps to another database, to files or to Kafka.",
     examples: &[
         (
             "Replicate to the MySQL, MariaDB or TiDB that [syncer.to] in drainer.toml names:",
@@ -23,6 +23,7 @@ pub const PROGRAM: Program = Program {
     groups: &[
         SOURCE,
         DESTINATION,
+        crate::kafka::FLAGS,
         CHECKPOINT,
         RELAY,
         FILTER,
@@ -77,7 +78,7 @@ const SOURCE: Group = Group::new(
 const DESTINATION: Group = Group::new(
     "Destination",
     &[
-        Flag::text("dest-db-type", "TYPE", "mysql (also for MariaDB), tidb, sqlite or file.")
+        Flag::text("dest-db-type", "TYPE", "mysql (also for MariaDB), tidb, sqlite, file or kafka.")
             .key("syncer.db-type")
             .default("mysql"),
         Flag::text("dest-path", "FILE", "The SQLite file, for -dest-db-type sqlite.").key("syncer.to.path"),
@@ -164,7 +165,7 @@ const CHECKPOINT: Group = Group::new(
         Flag::in_file(
             "syncer.to.checkpoint.type",
             "mysql|tidb",
-            "Save the checkpoint on another server, which the following keys name. Default: in the destination.",
+            "Save the checkpoint on another server, which the following keys name. Default: in the destination; for Kafka, in the data directory.",
         ),
         Flag::in_file("syncer.to.checkpoint.schema", "NAME", "The checkpoint's database.")
             .default("tidb_binlog"),
@@ -307,16 +308,9 @@ const HTTP: Group = Group::new(
 
 const NOT_SUPPORTED: Group = Group {
     title: "Not supported yet",
-    note: "Kafka and Oracle. The drainer refuses settings that ask for them:",
+    note: "Oracle. The drainer refuses settings that ask for it:",
     names_only: true,
     flags: &[
-        Flag::in_file("syncer.to.zookeeper-addrs", "HOST:PORT,…", "For Kafka."),
-        Flag::in_file("syncer.to.kafka-addrs", "HOST:PORT,…", "For Kafka."),
-        Flag::in_file("syncer.to.kafka-version", "VERSION", "For Kafka."),
-        Flag::in_file("syncer.to.kafka-max-messages", "N", "For Kafka."),
-        Flag::in_file("syncer.to.kafka-client-id", "NAME", "For Kafka."),
-        Flag::in_file("syncer.to.kafka-max-message-size", "BYTES", "For Kafka."),
-        Flag::in_file("syncer.to.topic-name", "NAME", "For Kafka."),
         Flag::in_file("syncer.to.oracle-service-name", "NAME", "For Oracle."),
         Flag::in_file("syncer.to.oracle-connect-string", "TEXT", "For Oracle."),
         Flag::in_file("syncer.to.checkpoint.oracle-service-name", "NAME", "For Oracle."),

@@ -1,4 +1,4 @@
-//! The drainer: replicates the merged stream of all pumps into a database, or into binlog files.
+//! The drainer: replicates the merged stream of all pumps into a database, into binlog files, or to Kafka.
 //!
 //! ```text
 //! registry ──► pump_discovery ──pumps──► fetch ──batches of events──► apply ──► sink
@@ -26,6 +26,7 @@ mod event_rules;
 mod fetch;
 mod flags;
 mod http;
+mod kafka;
 mod metrics;
 mod process;
 mod pump_discovery;

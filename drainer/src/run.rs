@@ -22,7 +22,7 @@ use crate::metrics::Metrics;
 use crate::reader_state::ReaderStateFile;
 use crate::relay::{self, Blocking, run_blocking};
 use crate::settings::Settings;
-use crate::{Config, Error, action_log, fetch, pump_discovery, registrar, serve};
+use crate::{Config, Error, action_log, fetch, kafka, pump_discovery, registrar, serve};
 
 /// How many decoded batches may wait between the fetching and the applying task. The memory budget limits
 /// them, too.
@@ -372,6 +372,9 @@ async fn open_sink(context: &Context) -> Result<OpenSink, Error> {
     let sink = match &settings.destination {
         Output::Database(database) => Sink::open(database, options).await,
         Output::Files(files) => Sink::open_files(files.clone()).await,
+        Output::Topic(topic) => {
+            Sink::open_topic(kafka::of_cluster(topic.as_ref().clone(), cluster.id), &options).await
+        }
     };
     let sink = sink.map_err(Error::DestinationUnavailable)?;
     let checkpoint = sink.checkpoint().await.map_err(Error::DestinationUnavailable)?;

@@ -205,7 +205,10 @@ impl Config {
             ("syncer.relay.log-dir with this db-type", !syncer.relay.log_dir.is_empty() && !is_mysql),
             ("syncer.loopback-control with this db-type", syncer.loopback_control && !is_mysql),
             ("syncer.to.sync-mode = 2 with this db-type", to.sync_mode == 2 && !is_mysql),
-            ("syncer.to.checkpoint.type with this db-type", !to.checkpoint.kind.is_empty() && !is_mysql),
+            (
+                "syncer.to.checkpoint.type with this db-type",
+                !to.checkpoint.kind.is_empty() && !is_mysql && syncer.db_type != "kafka",
+            ),
         ];
         if !matches!(to.sync_mode, 0..=2) {
             return refuse(format!("sync-mode is {}; use 1 (all columns) or 2 (partial)", to.sync_mode));
@@ -311,12 +314,11 @@ mod tests {
             assert_eq!(error.exit_code(), 1);
             error.to_string()
         };
-        // A typical setting of the Go version: the checkpoint of a Kafka drainer is in a database.
-        let kafka = config(|c| {
-            c.syncer.db_type = "kafka".to_owned();
+        let oracle = config(|c| {
+            c.syncer.db_type = "oracle".to_owned();
             c.syncer.to.checkpoint.kind = "mysql".to_owned();
         });
-        assert!(text(kafka).contains("kafka is not supported yet"));
+        assert!(text(oracle).contains("oracle is not supported yet"));
         assert!(text(config(|c| c.syncer.db_type = "sqlite".to_owned())).contains("-dest-path"));
         let relay =
             config(|c| (c.syncer.db_type, c.syncer.relay.log_dir) = ("file".to_owned(), "r".to_owned()));

@@ -18,6 +18,10 @@ pub(super) fn file(session: &mut Session) -> anyhow::Result<Report> {
     run(session, "drain-file", &Destination::BinlogFiles(folder.path().to_owned()), drain::replicate)
 }
 
+pub(super) fn kafka(session: &mut Session) -> anyhow::Result<Report> {
+    run(session, "drain-kafka", &Destination::kafka()?, drain::replicate)
+}
+
 pub(super) fn restore(session: &mut Session) -> anyhow::Result<Report> {
     run(session, "restore-mysql", &Destination::mariadb()?, drain::restore)
 }

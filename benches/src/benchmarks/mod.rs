@@ -89,6 +89,8 @@ const BENCHMARKS: &[Benchmark] = &[
         about: "like drain-mysql, into an SQLite file" },
     Benchmark { name: "drain-file", run: drain::file, baseline: None,
         about: "like drain-mysql, into binlog files; the raw loader writes and syncs as many bytes" },
+    Benchmark { name: "drain-kafka", run: drain::kafka, baseline: None,
+        about: "like drain-mysql, to a private Kafka; the raw loader is a bare producer of the same messages" },
     Benchmark { name: "restore-mysql", run: drain::restore, baseline: None,
         about: "like drain-mysql, but reparo restores the rows" },
     Benchmark { name: "restore-net", run: drain::restore_net, baseline: None,

@@ -2,12 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-use binlog_testkit::{Mariadb, SqlServer};
+use binlog_testkit::{KafkaBroker, Mariadb, SqlServer};
 
 /// Connections of the drainer, of reparo and of the raw loader.
 pub(super) const CONNECTIONS: usize = 16;
 
-/// An empty database or directory.
+/// An empty database, directory or broker.
 #[derive(Debug)]
 pub(crate) enum Destination {
     /// A private server.
@@ -16,6 +16,8 @@ pub(crate) enum Destination {
     File(PathBuf),
     /// A directory for binlog files.
     BinlogFiles(PathBuf),
+    /// A private broker.
+    Kafka(Box<KafkaBroker>),
 }
 
 impl Destination {
@@ -30,6 +32,11 @@ impl Destination {
         Ok(Destination::Server(Box::new(server)))
     }
 
+    /// Starts a private Kafka that takes large messages.
+    pub(crate) fn kafka() -> anyhow::Result<Self> {
+        Ok(Destination::Kafka(Box::new(KafkaBroker::start(&[("message.max.bytes", "104857600")])?)))
+    }
+
     /// A new SQLite file in `folder`.
     pub(crate) fn sqlite(folder: &Path) -> Self {
         Destination::File(folder.join("destination.db"))
@@ -41,6 +48,7 @@ impl Destination {
             Destination::Server(server) => {
                 Ok(Some(std::fs::read_to_string(server.folder().join("pid"))?.trim().parse()?))
             }
+            Destination::Kafka(broker) => Ok(Some(broker.pid())),
             Destination::File(_) | Destination::BinlogFiles(_) => Ok(None),
         }
     }

@@ -9,6 +9,7 @@
 //!
 //! `--fixture` replaces them by a capture of a real TiDB.
 
+mod bare_producer;
 mod binlogs;
 mod destination;
 mod net;
@@ -156,18 +157,25 @@ fn measure(
         let site = Site::start().await?;
         let size = work.size();
         let (ends, phases) = site.split_phases(work).await.context("send the schema to the pump")?;
+        let [_, small_end, _] = ends.each();
         let [_, small, bulk] = apply(&site, ends, phases).await?;
+        let mut bulk_bytes = if bulk.file_bytes > 0 { bulk.file_bytes } else { size.bulk_bytes };
         let raw_rows_per_second = match destination {
             Destination::Server(server) => raw::mysql(server, batch, destination::CONNECTIONS).await?,
             Destination::File(path) => raw::sqlite(path, batch).await?,
             Destination::BinlogFiles(dir) => {
                 size.bulk_rows as f64 / raw::file(dir, bulk.file_bytes)?.as_secs_f64()
             }
+            Destination::Kafka(broker) => {
+                let elapsed;
+                (elapsed, bulk_bytes) = bare_producer::copy(broker, small_end)?;
+                size.bulk_rows as f64 / elapsed.as_secs_f64()
+            }
         };
         Ok(Outcome {
             bulk,
             bulk_rows: size.bulk_rows,
-            bulk_bytes: if bulk.file_bytes > 0 { bulk.file_bytes } else { size.bulk_bytes },
+            bulk_bytes,
             raw_rows_per_second,
             small_transactions_per_second: size.small_transactions as f64 / small.seconds(),
             small_rows_per_second: size.small_rows as f64 / small.seconds(),

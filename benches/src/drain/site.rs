@@ -20,6 +20,7 @@ use prost::Message as _;
 use tempfile::TempDir;
 use tonic::transport::{Channel, Endpoint};
 
+use super::bare_producer::TOPIC;
 use super::binlogs::{PhaseEnds, Work};
 use super::destination::{CONNECTIONS, Destination};
 
@@ -195,6 +196,10 @@ impl Site {
             Destination::BinlogFiles(dir) => {
                 config.syncer.db_type = "file".to_owned();
                 to.dir = text(dir);
+            }
+            Destination::Kafka(broker) => {
+                config.syncer.db_type = "kafka".to_owned();
+                (to.kafka_addrs, to.topic_name) = (broker.address(), TOPIC.to_owned());
             }
         }
         config

@@ -1,20 +1,26 @@
 //! Connects to Kafka through librdkafka.
 //!
 //! - [`ClientSettings`] say how to reach the brokers: addresses, TLS, and any other property of librdkafka.
+//! - [`Producer`] writes messages in order, and tells which are acknowledged.
 //! - `Context` writes librdkafka's log to ours.
 //!
-//! Without the feature `client`, librdkafka is not built, and only the settings exist.
+//! Without the feature `client`, librdkafka is not built, and a producer refuses to connect.
 
 #[cfg(feature = "client")]
 mod client;
 mod error;
+#[cfg_attr(not(feature = "client"), path = "no_link.rs")]
+mod link;
+mod producer;
 mod properties;
+mod report;
 mod settings;
 
 #[cfg(feature = "client")]
 pub use client::Context;
 pub use error::Error;
+pub use producer::Producer;
 pub use properties::Properties;
 #[cfg(feature = "client")]
 pub use rdkafka;
-pub use settings::ClientSettings;
+pub use settings::{ClientSettings, ProducerSettings};

@@ -16,3 +16,16 @@ pub struct ClientSettings {
     /// All other settings, SASL among them. They override those above.
     pub properties: Properties,
 }
+
+/// What a [`Producer`](crate::Producer) writes to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ProducerSettings {
+    /// How to reach the brokers.
+    pub client: ClientSettings,
+    /// The topic's name.
+    pub topic: String,
+    /// The size of the largest message, before compression.
+    pub max_message_bytes: usize,
+    /// The most messages in one request.
+    pub batch_messages: usize,
+}

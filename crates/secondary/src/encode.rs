@@ -67,29 +67,37 @@ impl Encoder {
             let columns = values.map(|(value, column)| value::encode(value.as_ref(), column, &self.zone));
             message::Row { columns: columns.collect() }
         };
-        let mutation = |change: &RowChange| {
-            let (tp, first, second) = match &change.kind {
-                ChangeKind::Insert(new) => (MutationType::Insert, new, None),
-                ChangeKind::Update { before, after } => (MutationType::Update, after, Some(before)),
-                ChangeKind::Delete(old) => (MutationType::Delete, old, None),
-            };
-            Mutation { tp: tp.into(), row: row(first), change_row: second.map(row) }
-        };
-        Some(message::Table { mutations: changes.iter().map(mutation).collect(), ..known.1.clone() })
+        let mutations = changes.iter().map(|change| mutation(&change.kind, row)).collect();
+        Some(message::Table { mutations, ..known.1.clone() })
     }
 }
 
-fn is_same(a: &TableRef, b: &TableRef) -> bool {
+pub(crate) fn mutation(change: &ChangeKind, row: impl Fn(&Row) -> message::Row) -> Mutation {
+    let (tp, first, second) = match change {
+        ChangeKind::Insert(new) => (MutationType::Insert, new, None),
+        ChangeKind::Update { before, after } => (MutationType::Update, after, Some(before)),
+        ChangeKind::Delete(old) => (MutationType::Delete, old, None),
+    };
+    Mutation { tp: tp.into(), row: row(first), change_row: second.map(row) }
+}
+
+impl From<DdlText<'_>> for DdlData {
+    fn from(DdlText { database, table, query }: DdlText<'_>) -> Self {
+        DdlData {
+            schema_name: Some(database.to_owned()),
+            table_name: Some(table.to_owned()),
+            ddl_query: Some(query.into()),
+        }
+    }
+}
+
+pub(crate) fn is_same(a: &TableRef, b: &TableRef) -> bool {
     Arc::ptr_eq(&a.table, &b.table) && a.schema == b.schema
 }
 
 /// If the original must not execute the DDL, the message looks like a transaction without rows to it.
 fn ddl_message(ddl: &Ddl) -> Binlog {
-    let ddl_data = ddl_text(ddl).map(|DdlText { database, table, query }| DdlData {
-        schema_name: Some(database.to_owned()),
-        table_name: Some(table.to_owned()),
-        ddl_query: Some(query.into()),
-    });
+    let ddl_data = ddl_text(ddl).map(DdlData::from);
     Binlog {
         tp: if ddl_data.is_some() { BinlogType::Ddl } else { BinlogType::Dml }.into(),
         commit_ts: ddl.commit_ts.as_i64(),

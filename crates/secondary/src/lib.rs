@@ -1,20 +1,24 @@
 //! Converts between events and *secondary binlogs*: the messages that the original, the Go version, writes to its relay
 //! log and to Kafka. Opens no files.
 //!
-//! A message has the rows of a transaction, with the names, types and keys of their tables, or the text of a DDL. Our
-//! messages also have *details*, in fields that the original ignores. With them, a message gives back the same event.
+//! A message has the rows of a transaction, with the names, types and keys of their tables, or the text of a DDL. Those
+//! of our relay log also have *details*, in fields that the original ignores. With them, a message gives back the same event.
 //!
 //! - [`message`] defines the messages.
+//! - [`Packer`] makes the messages for Kafka, which have no details.
 //! - [`Encoder`] makes a message of an event, [`Decoder`] an event of a message.
 //! - [`read_message`] reads the messages of a large record one by one.
 
 mod decode;
 mod encode;
 pub mod message;
+mod packer;
+mod rows;
 mod stream;
 mod table;
 mod value;
 
 pub use decode::{Decoded, Decoder};
 pub use encode::Encoder;
+pub use packer::{Packed, Packer};
 pub use stream::read_message;

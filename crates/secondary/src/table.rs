@@ -17,9 +17,19 @@ const MAX_DEFINITION_BYTES: u64 = 128 << 20;
 
 /// Describes a table, without rows.
 pub(crate) fn encode(table: &TableRef) -> message::Table {
+    let mut definition = DeflateEncoder::new(Vec::new(), Compression::default());
+    let written = definition.write_all(&TableDetails::from(table).encode_to_vec());
+    // Writing to memory does not fail.
+    let definition = written.and_then(|()| definition.finish()).unwrap_or_default();
+    message::Table { definition: Some(definition.into()), ..encode_plain(table) }
+}
+
+/// Like [`encode`], without details.
+pub(crate) fn encode_plain(table: &TableRef) -> message::Table {
     let column_info = |column: &Column| ColumnInfo {
         name: column.name.clone(),
-        mysql_type: column.ty.name().to_owned(),
+        // The hidden column of a multi-valued index has the type of its elements here.
+        mysql_type: if column.ty.array { "json" } else { column.ty.name() }.to_owned(),
         is_primary_key: column.ty.flag & flag::PRI_KEY != 0,
         // The original cuts off the length of a LONGTEXT in the same way.
         flen: column.ty.flen as i32,
@@ -29,8 +39,6 @@ pub(crate) fn encode(table: &TableRef) -> message::Table {
         name: Some(index.name.clone()),
         column_names: index.columns.iter().map(|part| part.name.clone()).collect(),
     };
-    let mut definition = DeflateEncoder::new(Vec::new(), Compression::default());
-    let written = definition.write_all(&TableDetails::from(table).encode_to_vec());
     message::Table {
         schema_name: Some(table.schema.to_string()),
         table_name: Some(table.table.name.clone()),
@@ -43,8 +51,7 @@ pub(crate) fn encode(table: &TableRef) -> message::Table {
             .filter(|index| index.unique || index.primary)
             .map(key)
             .collect(),
-        // Writing to memory does not fail.
-        definition: Some(written.and_then(|()| definition.finish()).unwrap_or_default().into()),
+        definition: None,
     }
 }
 

@@ -10,11 +10,24 @@ use crate::message;
 
 /// Converts a value of `column`. A TIMESTAMP becomes a local time in `zone`.
 pub(crate) fn encode(value: Option<&Value>, column: &Column, zone: &TimeZone) -> message::Column {
+    let mut fields = encode_plain(value, column, zone);
+    match value {
+        None => fields.is_absent = true,
+        Some(Value::Json(json)) => {
+            fields.binary_json = Some([&[json.type_code], &json.body[..]].concat().into())
+        }
+        Some(Value::Time { kind: TimeKind::Timestamp, packed, .. }) => fields.utc_time = Some(*packed),
+        Some(_) => {}
+    }
+    fields
+}
+
+/// Like [`encode`], without details.
+pub(crate) fn encode_plain(value: Option<&Value>, column: &Column, zone: &TimeZone) -> message::Column {
     let mut fields = message::Column::default();
     let Some(value) = value else {
         let default = if column.is_generated() { None } else { column.origin_value().ok().flatten() };
-        let fields = encode(Some(&default.unwrap_or(Value::Null)), column, zone);
-        return message::Column { is_absent: true, ..fields };
+        return encode_plain(Some(&default.unwrap_or(Value::Null)), column, zone);
     };
     let text = || value.to_text(column).map(Bytes::from);
     match value {
@@ -26,15 +39,10 @@ pub(crate) fn encode(value: Option<&Value>, column: &Column, zone: &TimeZone) ->
         Value::Year(year) => fields.string_value = Some(year.to_string().into()),
         Value::Text(bytes) => fields.string_value = Some(bytes.clone()),
         Value::Bytes(bytes) => fields.bytes_value = Some(bytes.clone()),
-        Value::Bit(_) => fields.bytes_value = text(),
-        Value::Json(json) => {
-            fields.bytes_value = text();
-            fields.binary_json = Some([&[json.type_code], &json.body[..]].concat().into());
-        }
+        Value::Bit(_) | Value::Json(_) => fields.bytes_value = text(),
         Value::Time { kind: TimeKind::Timestamp, packed, fsp } => {
             let local = in_zone(*packed, zone).map(|(time, _)| time.text(TimeKind::Timestamp, *fsp).into());
             fields.string_value = local.or_else(text);
-            fields.utc_time = Some(*packed);
         }
         Value::Time { .. } | Value::Duration { .. } | Value::Decimal(_) => fields.string_value = text(),
     }

@@ -189,6 +189,9 @@ pub enum Error {
     /// An earlier write to the binlog files has failed or panicked.
     #[error("the writer of the binlog files has failed; start again to continue from the checkpoint")]
     FileWriterFailed,
+    /// Kafka cannot be reached, or refuses a message.
+    #[error(transparent)]
+    Kafka(#[from] binlog_kafka::Error),
     /// A savepoint file cannot be read or written.
     #[error("savepoint {path}: {source}")]
     SavepointIo {

@@ -1,4 +1,5 @@
-//! Applies transactions and schema changes to a database or to binlog files, with exactly-once semantics.
+//! Applies transactions and schema changes to a database or to binlog files, with exactly-once semantics. Also
+//! writes them to Kafka, where a crash repeats messages.
 //!
 //! A [`Sink`] takes the events of the stream in order. It does not read or filter binlogs.
 //!
@@ -36,6 +37,7 @@ mod sql;
 mod sqlite;
 mod statement_observer;
 mod table_mapper;
+mod topic;
 mod warn_once;
 
 pub use binlog_archive::UploadOptions;
@@ -58,3 +60,4 @@ pub use sql::render::{BEGIN_SQL, SESSION_SQL, SqlDialect, render_ddl_sql, render
 pub use statement_observer::{NotApplied, StatementKind, StatementObserver};
 pub use table_mapper::TableMapper;
 pub use table_mapper::error::MapperError;
+pub use topic::TopicDestination;

@@ -1,13 +1,14 @@
 //! The interface of the crate: a sink for any kind of destination.
 
 use binlog_catalog::{Ddl, Event};
-use binlog_types::{RecordId, TableId};
+use binlog_types::{CommitTs, RecordId, TableId};
 
 use crate::ddl::dialect::DbKind;
 use crate::files::{FileDestination, FileSink};
 use crate::mysql::sink::MySqlSink;
 use crate::sqlite::actor::SqliteActor;
 use crate::sqlite::sink::SqliteSink;
+use crate::topic::{TopicDestination, TopicSink};
 use crate::{Checkpoint, DdlScope, Destination, Error, SinkOptions, position};
 
 /// Applies events to one destination.
@@ -21,6 +22,7 @@ enum Backend {
     MySql(Box<MySqlSink>),
     Sqlite(Box<SqliteActor>),
     Files(Box<FileSink>),
+    Topic(Box<TopicSink>),
 }
 
 /// A sequence number that identifies the events of one [`Sink::submit`] call.
@@ -53,6 +55,15 @@ impl Sink {
         Ok(Sink { backend: Backend::Files(Box::new(FileSink::open(destination).await?)) })
     }
 
+    /// Opens a sink that writes to Kafka. Of the options, it uses only those for the checkpoint.
+    ///
+    /// # Errors
+    /// If the topic cannot be reached, or the checkpoint cannot be read.
+    pub async fn open_topic(destination: TopicDestination, options: &SinkOptions) -> Result<Self, Error> {
+        let sink = Box::pin(TopicSink::open(destination, options)).await?;
+        Ok(Sink { backend: Backend::Topic(Box::new(sink)) })
+    }
+
     /// Returns the last saved checkpoint. `None`: nothing was saved yet, or the sink keeps no checkpoint.
     ///
     /// # Errors
@@ -62,6 +73,7 @@ impl Sink {
             Backend::MySql(sink) => sink.checkpoint(),
             Backend::Sqlite(sink) => sink.checkpoint(),
             Backend::Files(sink) => sink.checkpoint,
+            Backend::Topic(sink) => sink.checkpoint,
         })
     }
 
@@ -71,7 +83,7 @@ impl Sink {
         let progress = match &self.backend {
             Backend::MySql(sink) => sink.earlier_progress(),
             Backend::Sqlite(sink) => sink.earlier_progress(),
-            Backend::Files(_) => position::RowProgress::default(),
+            Backend::Files(_) | Backend::Topic(_) => position::RowProgress::default(),
         };
         let position::RecordId { commit_ts, start_ts } = progress.record;
         (RecordId { commit_ts, start_ts }, progress.applied_changes)
@@ -83,7 +95,7 @@ impl Sink {
         match &mut self.backend {
             Backend::MySql(sink) => sink.expect_recovery(tables),
             Backend::Sqlite(sink) => sink.expect_recovery(tables),
-            Backend::Files(_) => {}
+            Backend::Files(_) | Backend::Topic(_) => {}
         }
     }
 
@@ -93,7 +105,7 @@ impl Sink {
         match &mut self.backend {
             Backend::MySql(sink) => sink.reread_tables(),
             // There is nothing to read, because these always have the source's tables.
-            Backend::Sqlite(_) | Backend::Files(_) => {}
+            Backend::Sqlite(_) | Backend::Files(_) | Backend::Topic(_) => {}
         }
     }
 
@@ -112,8 +124,8 @@ impl Sink {
         match &self.backend {
             Backend::MySql(sink) => sink.destination_kind(),
             Backend::Sqlite(_) => DbKind::Sqlite,
-            // The files have TiDB's own DDL.
-            Backend::Files(_) => DbKind::TiDb,
+            // Files and messages have TiDB's own DDL.
+            Backend::Files(_) | Backend::Topic(_) => DbKind::TiDb,
         }
     }
 
@@ -124,6 +136,7 @@ impl Sink {
             Backend::MySql(sink) => sink.has_room(),
             Backend::Sqlite(sink) => sink.has_room(),
             Backend::Files(sink) => sink.has_room(),
+            Backend::Topic(sink) => sink.has_room(),
         }
     }
 
@@ -133,6 +146,7 @@ impl Sink {
             Backend::MySql(sink) => sink.unfinished_jobs(),
             Backend::Sqlite(sink) => sink.waiting_requests(),
             Backend::Files(_) => 0,
+            Backend::Topic(sink) => sink.unacknowledged_messages(),
         }
     }
 
@@ -147,12 +161,31 @@ impl Sink {
     /// If the sink cannot plan the statements of an event. Errors from running the statements are returned by
     /// [`Sink::wait_for_progress`].
     pub async fn submit(&mut self, events: Vec<Event>) -> Result<Ticket, Error> {
+        self.submit_through(events, CommitTs::MAX).await
+    }
+
+    /// Like [`Sink::submit`], but more events may follow with a commit_ts above `complete_through`. A sink for Kafka
+    /// holds the rows of such a commit_ts back until it has all, and the ticket does not cover them.
+    ///
+    /// # Errors
+    /// As [`Sink::submit`].
+    pub async fn submit_through(
+        &mut self,
+        events: Vec<Event>,
+        complete_through: CommitTs,
+    ) -> Result<Ticket, Error> {
         match &mut self.backend {
             Backend::MySql(sink) => sink.submit(events).await,
             Backend::Sqlite(sink) => sink.submit(events).await,
             Backend::Files(sink) => sink.submit(events).await,
+            Backend::Topic(sink) => sink.submit(events, complete_through).await,
         }
         .map(Ticket)
+    }
+
+    /// Whether the sink holds events back. Only a call of [`Sink::submit_through`] releases them, even one without events.
+    pub fn holds_events(&self) -> bool {
+        matches!(&self.backend, Backend::Topic(sink) if sink.holds_events())
     }
 
     /// Waits until more events are durable. Returns the last ticket up to which all are durable. Cancel safe.
@@ -164,6 +197,7 @@ impl Sink {
             Backend::MySql(sink) => sink.wait_for_progress().await,
             Backend::Sqlite(sink) => sink.wait_for_progress().await,
             Backend::Files(sink) => Ok(sink.last_ticket),
+            Backend::Topic(sink) => sink.wait_for_progress().await,
         }
         .map(Ticket)
     }
@@ -181,8 +215,8 @@ impl Sink {
     /// Saves the checkpoint, if the sink keeps one. First wait until all events up to the checkpoint are durable
     /// ([`Sink::wait_for_progress`]).
     ///
-    /// A sink that writes to a bucket saves it only in a later call, when the events are uploaded. [`Sink::checkpoint`]
-    /// tells what is saved.
+    /// A sink that writes to a bucket saves it only in a later call, when the events are uploaded. One for Kafka
+    /// may leave a checkpoint out. [`Sink::checkpoint`] tells what is saved.
     ///
     /// # Errors
     /// If the destination cannot be written.
@@ -191,6 +225,7 @@ impl Sink {
             Backend::MySql(sink) => Box::pin(sink.save_checkpoint(checkpoint)).await,
             Backend::Sqlite(sink) => sink.save_checkpoint(checkpoint).await,
             Backend::Files(sink) => sink.save_checkpoint(checkpoint).await,
+            Backend::Topic(sink) => Box::pin(sink.save_checkpoint(checkpoint)).await,
         }
     }
 
@@ -206,6 +241,7 @@ impl Sink {
             }
             Backend::Sqlite(sink) => sink.close().await,
             Backend::Files(sink) => sink.close().await,
+            Backend::Topic(sink) => Box::pin(sink.close()).await,
         }
     }
 }

@@ -93,6 +93,24 @@ pub fn unpack_drainer_files(name: &str, dir: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// The values of the messages that the original drainer wrote to Kafka. `file` is a path in `testdata/kafka`, such as
+/// `seed/messages`.
+///
+/// # Errors
+/// When the file is missing or damaged.
+pub fn kafka_messages(file: &str) -> anyhow::Result<Vec<Bytes>> {
+    let mut bytes = load(&testdata_dir().join(format!("kafka/{file}.bin.zst")))?;
+    let mut messages = Vec::new();
+    while bytes.has_remaining() {
+        // Offset and timestamp.
+        take(&mut bytes, 16)?;
+        ensure!(u32_le(&mut bytes)? == u32::MAX as usize, "{file}: a message has a key");
+        let length = u32_le(&mut bytes)?;
+        messages.push(take(&mut bytes, length)?);
+    }
+    Ok(messages)
+}
+
 /// The output of the original reparo for these files.
 ///
 /// # Errors

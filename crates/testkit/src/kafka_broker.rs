@@ -120,6 +120,11 @@ impl KafkaBroker {
         format!("localhost:{}", self.secure_port)
     }
 
+    /// The process id.
+    pub fn pid(&self) -> u32 {
+        self.process.pid()
+    }
+
     /// Kills the process, like a crash.
     pub fn kill9(&mut self) {
         self.process.kill9();

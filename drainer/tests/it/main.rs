@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod first_start;
+mod kafka;
 mod large;
 mod original;
 mod program;

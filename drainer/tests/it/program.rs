@@ -28,7 +28,7 @@ fn exit_codes_tell_syntax_from_settings_and_failures() {
     assert_eq!(drainer(&["-nonsense"]).status.code(), Some(2));
     let base = ["-addr", "127.0.0.1:0", "-cluster-dir", dir, "-data-dir", data];
     for (args, expected) in [
-        (&["-dest-db-type", "kafka"][..], "kafka is not supported yet"),
+        (&["-dest-db-type", "oracle"][..], "oracle is not supported yet"),
         (&["-dest-db-type", "sqlite"], "-dest-path"),
         (&["-c", "0", "-dest-db-type", "sqlite", "-dest-path", "x"], "worker-count"),
         (&["-dest-db-type", "sqlite", "-dest-path", "/no/such/folder/x.db"], "cannot open the destination"),

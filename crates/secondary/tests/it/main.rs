@@ -2,17 +2,16 @@
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+mod packer;
 #[path = "../../../sink/tests/it/replay.rs"]
 mod replay;
-
-use std::fs;
 
 use binlog_archive::framing::{CheckedRecords, list_files};
 use binlog_catalog::Event;
 use binlog_secondary::message::{Binlog, Table};
 use binlog_secondary::{Decoded, Decoder, Encoder, read_message};
-use binlog_testkit::{fixtures, unzstd};
-use bytes::{Buf as _, Bytes};
+use binlog_testkit::fixtures;
+use bytes::Bytes;
 use jiff::tz::{self, TimeZone};
 use prost::Message as _;
 
@@ -32,14 +31,7 @@ fn relay_log(name: &str) -> Vec<Bytes> {
 
 /// The original's messages for the workload `types`, from a machine in [`shanghai`].
 fn types_messages() -> Vec<Bytes> {
-    let file = fs::read(fixtures::testdata_dir().join("relay/types/messages-shanghai.bin.zst")).unwrap();
-    let (mut bytes, mut messages) = (Bytes::from(unzstd(&file).unwrap()), Vec::new());
-    while bytes.has_remaining() {
-        bytes.advance(20);
-        let len = bytes.get_u32_le();
-        messages.push(bytes.split_to(len as usize));
-    }
-    messages
+    fixtures::kafka_messages("types/messages-shanghai").unwrap()
 }
 
 fn shanghai() -> TimeZone {

@@ -1,0 +1,180 @@
+//! Writes messages to partition 0 of a topic, in order and without a hole.
+//!
+//! The client numbers its messages, and the broker refuses one that does not follow the last. But the broker takes any
+//! number from a producer that it does not know, or has forgotten. So the first message travels alone, and so does the first
+//! one after a pause.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use binlog_types::CommitTs;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout_at};
+
+use crate::link::Link;
+use crate::report::{Failure, Report, SizeLimit};
+use crate::{Error, ProducerSettings};
+
+/// After this time without an acknowledgement, the broker may have forgotten the producer. Its default is one day.
+const MAX_PAUSE: Duration = Duration::from_secs(10);
+/// How long the client repeats a message before the producer gives up.
+const MAX_WAIT: Duration = Duration::from_secs(300);
+/// See [`Producer::has_room`].
+const MAX_UNACKNOWLEDGED_BYTES: usize = 32 << 20;
+
+/// Sends messages, and tells how many of them Kafka has acknowledged. After a failed message, it sends no other.
+#[derive(Debug)]
+pub struct Producer {
+    link: Link,
+    topic: String,
+    limit: SizeLimit,
+    reports: mpsc::UnboundedReceiver<Report>,
+    /// The messages after the acknowledged ones. The client has the first `passed` of them.
+    messages: VecDeque<Message>,
+    passed: usize,
+    bytes: usize,
+    acknowledged: u64,
+    acknowledged_at: Option<Instant>,
+    waiting_since: Instant,
+    has_failure: bool,
+}
+
+#[derive(Debug)]
+struct Message {
+    commit_ts: CommitTs,
+    size: usize,
+    /// Empty once the client has its copy.
+    bytes: Vec<u8>,
+    outcome: Option<Result<(), Failure>>,
+}
+
+impl Producer {
+    /// Checks the settings, without a connection.
+    ///
+    /// # Errors
+    /// When a setting is invalid.
+    pub fn check(settings: &ProducerSettings) -> Result<(), Error> {
+        Link::check(settings)
+    }
+
+    /// Connects, lets the brokers create the topic if they do that, and warns if they take only smaller messages than
+    /// the settings allow.
+    ///
+    /// # Errors
+    /// When a setting is invalid, or the topic cannot be reached for some time.
+    pub async fn connect(settings: ProducerSettings) -> Result<Self, Error> {
+        let (sender, reports) = mpsc::unbounded_channel();
+        let (link, limit) = Link::connect(&settings, sender).await?;
+        Ok(Producer {
+            link,
+            topic: settings.topic,
+            limit,
+            reports,
+            messages: VecDeque::new(),
+            passed: 0,
+            bytes: 0,
+            acknowledged: 0,
+            acknowledged_at: None,
+            waiting_since: Instant::now(),
+            has_failure: false,
+        })
+    }
+
+    /// A larger message cannot be sent. The topic may refuse smaller ones, too.
+    pub fn max_message_bytes(&self) -> usize {
+        self.limit.bytes
+    }
+
+    /// Adds a message to the queue. `commit_ts` names it in errors. `Err`: the size of a message above
+    /// [`Self::max_message_bytes`], which fails when all earlier ones are acknowledged.
+    pub fn send(&mut self, commit_ts: CommitTs, message: Result<Vec<u8>, usize>) {
+        let size = message.as_ref().map_or_else(|size| *size, Vec::len);
+        let is_too_large = message.is_err() || size > self.limit.bytes;
+        let outcome = is_too_large.then_some(Err(Failure::TooLarge { setting: self.limit.setting }));
+        self.messages.push_back(Message { commit_ts, size, bytes: message.unwrap_or_default(), outcome });
+        self.bytes += size;
+        self.pass_on();
+    }
+
+    /// How many messages [`Self::send`] has received.
+    pub fn sent(&self) -> u64 {
+        self.acknowledged + self.messages.len() as u64
+    }
+
+    /// How many messages Kafka has acknowledged, from the first one and without a hole.
+    pub fn acknowledged(&self) -> u64 {
+        self.acknowledged
+    }
+
+    /// Whether the caller should send more. The queue itself has no limit.
+    pub fn has_room(&self) -> bool {
+        self.bytes < MAX_UNACKNOWLEDGED_BYTES
+    }
+
+    /// Waits until Kafka has acknowledged `count` messages, or all. Cancel safe.
+    ///
+    /// # Errors
+    /// When Kafka refuses one of them, or acknowledges none for five minutes.
+    pub async fn wait_for(&mut self, count: u64) -> Result<(), Error> {
+        loop {
+            self.pass_on();
+            let Some(first) = self.messages.front().filter(|_| self.acknowledged < count) else {
+                return Ok(());
+            };
+            let failure = match &first.outcome {
+                Some(Err(failure)) => failure.clone(),
+                _ => match timeout_at(self.waiting_since + MAX_WAIT, self.reports.recv()).await {
+                    Ok(Some(report)) => {
+                        self.note(report);
+                        continue;
+                    }
+                    _ => Failure::Other(format!("no acknowledgement within {} s", MAX_WAIT.as_secs())),
+                },
+            };
+            self.has_failure = true;
+            let (topic, commit_ts, bytes) = (self.topic.clone(), first.commit_ts, first.size);
+            return Err(match failure {
+                Failure::TooLarge { setting } => Error::TooLarge { topic, commit_ts, bytes, setting },
+                Failure::Other(reason) => {
+                    Error::NotWritten { topic, commit_ts, bytes, reason: self.link.explain(reason) }
+                }
+            });
+        }
+    }
+
+    /// Takes the reports that have arrived, and gives the client the messages that may travel now.
+    fn pass_on(&mut self) {
+        while let Ok(report) = self.reports.try_recv() {
+            self.note(report);
+        }
+        let is_known = self.acknowledged_at.is_some_and(|at| at.elapsed() < MAX_PAUSE);
+        while !self.has_failure
+            && (is_known || self.passed == 0)
+            && let Some(message) = self.messages.get_mut(self.passed).filter(|next| next.outcome.is_none())
+        {
+            if self.passed == 0 {
+                self.waiting_since = Instant::now();
+            }
+            let number = self.acknowledged + self.passed as u64;
+            match self.link.send(&self.topic, number, &std::mem::take(&mut message.bytes)) {
+                Ok(()) => self.passed += 1,
+                Err(failure) => message.outcome = Some(Err(failure)),
+            }
+        }
+    }
+
+    fn note(&mut self, Report { number, outcome }: Report) {
+        self.has_failure |= outcome.is_err();
+        let place = number.checked_sub(self.acknowledged);
+        if let Some(message) = place.and_then(|place| self.messages.get_mut(place as usize)) {
+            message.outcome = Some(outcome);
+        }
+        while let Some(message) = self.messages.pop_front_if(|first| matches!(first.outcome, Some(Ok(())))) {
+            self.acknowledged += 1;
+            self.passed -= 1;
+            self.bytes -= message.size;
+            self.waiting_since = Instant::now();
+            self.acknowledged_at = Some(self.waiting_since);
+        }
+    }
+}
