@@ -9,7 +9,7 @@ use jiff::tz::{Offset, TimeZone};
 use crate::json;
 
 /// Builds a column's definition from its entry in a row.
-pub fn column(offset: usize, name: &str, type_byte: u8, mysql_type: &str) -> Column {
+pub(crate) fn column(offset: usize, name: &str, type_byte: u8, mysql_type: &str) -> Column {
     let mut ty = ColumnType { tp: type_byte, flen: -1, decimal: -1, ..ColumnType::default() };
     // Text and binary types share a type number, so only the type name tells them apart.
     let text = ty.is_string() && !mysql_type.ends_with("blob") && !mysql_type.ends_with("binary");
@@ -24,6 +24,22 @@ pub fn column(offset: usize, name: &str, type_byte: u8, mysql_type: &str) -> Col
         hidden: name.starts_with("_V$_"),
         ..Column::default()
     }
+}
+
+/// Builds a column's definition from the name of its type, such as `varbinary`.
+///
+/// # Errors
+/// When there is no such type.
+pub fn column_of_type(offset: usize, name: &str, mysql_type: &str) -> Result<Column, String> {
+    let has_the_name = |tp: &u8| {
+        let name = |charset: &str| {
+            ColumnType { tp: *tp, charset: charset.to_owned(), ..ColumnType::default() }.name()
+        };
+        [name("binary"), name("")].contains(&mysql_type)
+    };
+    let tp = (0..=u8::MAX).find(has_the_name);
+    let tp = tp.ok_or_else(|| format!("column {name} has the unknown type {mysql_type:?}"))?;
+    Ok(column(offset, name, tp, mysql_type))
 }
 
 /// Converts a value that the Go version writes as text or bytes. A TIMESTAMP is a local time in `zone`.

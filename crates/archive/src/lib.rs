@@ -18,6 +18,7 @@
 //! - [`TableDetails`] and [`DdlDetails`] are what our drainer adds to the records.
 //! - [`Statement`] and [`StatementEffect`] infer from a DDL's text what it does.
 //! - [`TextSchema`] derives table definitions from these texts.
+//! - [`Definitions`] makes the definitions of tables from such texts.
 //! - [`framing`] and [`conventions`] are the parts that the relay log uses, too.
 //! - [`rename_databases`] changes database names in a DDL.
 
@@ -28,6 +29,7 @@ mod column;
 mod databases;
 mod ddl_query;
 mod decode;
+mod definitions;
 mod directory;
 mod effect;
 mod encode;
@@ -63,14 +65,16 @@ pub mod framing {
 
 /// How the Go version writes columns, values and DDL, in all its formats.
 pub mod conventions {
-    pub use crate::column::{column, typed_value};
     pub use crate::ddl_query::{DdlText, ddl_query, ddl_text};
+    pub use crate::column::{column_of_type, typed_value};
     pub use crate::encode::in_zone;
+    pub use crate::statement::unquoted_text;
 }
 
 pub use bucket_writer::{BucketWriter, UploadOptions};
 pub use databases::rename_databases;
 pub use decode::{Decoder, has_definition};
+pub use definitions::Definitions;
 pub use directory::{Archive, FileInfo};
 pub use effect::StatementEffect;
 pub use error::{CorruptRecord, Error};

@@ -2,6 +2,7 @@
 
 use binlog_catalog::sql::{Token, TokenKind, tokens};
 
+use crate::effect::{StatementEffect, closing_bracket, split_at_commas};
 use crate::statement::{Name, Parser, Statement};
 
 /// The primary key that an ALTER TABLE adds.
@@ -82,6 +83,47 @@ impl<'a> Statement<'a> {
         Some(format!("{head} {clause},{rest}"))
     }
 
+    /// Removes from a CREATE TABLE or ALTER TABLE what MariaDB lacks and no row depends on: indexes over expressions,
+    /// and the word ENFORCED. `None`: there is nothing to remove.
+    pub fn without_mysql_8_parts(&self) -> Option<String> {
+        let words: Vec<Token<'_>> = tokens(self.text).collect();
+        let list = match self.alter() {
+            Some(Alter { first, .. }) => words.get(first..)?,
+            None if matches!(self.effects()[..], [StatementEffect::CreateTable(_)]) => {
+                let rest = words.get(words.iter().position(|word| word.is_symbol('('))? + 1..)?;
+                rest.get(..closing_bracket(rest))?
+            }
+            None => return None,
+        };
+        let parts = split_at_commas(list);
+        let mut kept = Vec::new();
+        for part in parts.iter().filter(|part| !is_expression_index(part)) {
+            let part = match part {
+                [rest @ .., not, last] if not.is_word("not") && last.is_word("enforced") => rest,
+                [rest @ .., close, last] if close.is_symbol(')') && last.is_word("enforced") => {
+                    part.get(..=rest.len())?
+                }
+                _ => part,
+            };
+            kept.push(part);
+        }
+        if kept == parts {
+            return None;
+        }
+        // The text between two parts may end a comment, so only the tokens of a removed part and one comma go.
+        let is_kept = |word: &Token<'_>| kept.iter().any(|part| part.contains(word));
+        let (mut text, mut from, mut needs_comma) = (String::new(), 0, false);
+        for (at, word) in list.iter().enumerate() {
+            let is_separator = word.is_symbol(',') && needs_comma && list.get(at + 1).is_some_and(is_kept);
+            needs_comma |= is_kept(word);
+            if !is_kept(word) && !is_separator {
+                text.push_str(self.text.get(from..word.start)?);
+                from = word.end();
+            }
+        }
+        Some(text + self.text.get(from..)?)
+    }
+
     /// Changes the collations in the definitions of databases, tables and columns, but not in expressions.
     ///
     /// `collation` is called with each character set and its explicit collation, if any. It returns the collation to
@@ -121,6 +163,13 @@ impl<'a> Statement<'a> {
     }
 }
 
+fn is_expression_index(part: &[Token<'_>]) -> bool {
+    let mut parser = Parser { words: part, at: 0 };
+    parser.take_word("add");
+    let starts_expression = |pair: &[Token<'_>]| matches!(pair, [a, b] if (a.is_symbol('(') || a.is_symbol(',')) && b.is_symbol('('));
+    parser.take_any(&["index", "key", "unique"]) && part.windows(2).any(starts_expression)
+}
+
 /// Whether the definition containing `words[at]` has a COLLATE. Commas and enclosing brackets delimit a definition.
 fn has_collation(words: &[Token<'_>], at: usize) -> bool {
     let names_one = |words: &mut dyn Iterator<Item = &Token<'_>>, open: char, close: char| {
@@ -144,6 +193,21 @@ fn has_collation(words: &[Token<'_>], at: usize) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn indexes_over_expressions_and_enforced_are_removed() {
+        for (text, expected) in [
+            (
+                "CREATE TABLE t (a INT,INDEX e((a+1)),b INT,CHECK(a>0) ENFORCED)",
+                Some("CREATE TABLE t (a INT ,b INT,CHECK(a>0) )"),
+            ),
+            ("ALTER TABLE t ADD UNIQUE(a,(a+1)),ADD b INT", Some("ALTER TABLE t  ADD b INT")),
+            ("CREATE TABLE t (a INT AS ((1)),INDEX(a))", None),
+            ("DROP TABLE t", None),
+        ] {
+            assert_eq!(Statement::parse(text).without_mysql_8_parts().as_deref(), expected);
+        }
+    }
 
     #[test]
     fn partition_statements_are_split() {

@@ -106,6 +106,25 @@ impl<'a> Statement<'a> {
     }
 }
 
+/// Returns a text in single quotes without its quotes and escapes.
+pub fn unquoted_text(quoted: &str) -> String {
+    let inner = quoted.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\'')).unwrap_or(quoted);
+    let inner = inner.replace("''", "'");
+    let mut out = String::with_capacity(inner.len());
+    let mut chars = inner.chars();
+    while let Some(c) = chars.next() {
+        out.push(match (c, if c == '\\' { chars.next() } else { None }) {
+            ('\\', Some('n')) => '\n',
+            ('\\', Some('r')) => '\r',
+            ('\\', Some('t')) => '\t',
+            ('\\', Some('0')) => '\0',
+            ('\\', Some(escaped)) => escaped,
+            (c, _) => c,
+        });
+    }
+    out
+}
+
 /// Reads the tokens of a statement in order.
 pub(crate) struct Parser<'a> {
     pub(crate) words: &'a [Token<'a>],
@@ -113,6 +132,7 @@ pub(crate) struct Parser<'a> {
 }
 
 impl<'a> Parser<'a> {
+    /// The tokens that are not read yet.
     pub(crate) fn rest(&self) -> &'a [Token<'a>] {
         self.words.get(self.at..).unwrap_or_default()
     }

@@ -4,7 +4,7 @@ use std::io::{Read as _, Write as _};
 use std::sync::Arc;
 
 use binlog_archive::{TableDetails, conventions};
-use binlog_catalog::{Column, ColumnType, Index, IndexColumn, Table, TableRef, flag};
+use binlog_catalog::{Column, Index, IndexColumn, Table, TableRef, flag};
 use flate2::Compression;
 use flate2::read::DeflateDecoder;
 use flate2::write::DeflateEncoder;
@@ -72,15 +72,7 @@ pub(crate) fn decode(fields: &message::Table) -> Result<TableRef, String> {
 }
 
 fn column(offset: usize, info: &ColumnInfo) -> Result<Column, String> {
-    let has_the_name = |tp: &u8| {
-        let name = |charset: &str| {
-            ColumnType { tp: *tp, charset: charset.to_owned(), ..ColumnType::default() }.name()
-        };
-        [name("binary"), name("")].contains(&info.mysql_type.as_str())
-    };
-    let tp = (0..=u8::MAX).find(has_the_name);
-    let tp = tp.ok_or_else(|| format!("column {} has the unknown type {:?}", info.name, info.mysql_type))?;
-    let mut column = conventions::column(offset, &info.name, tp, &info.mysql_type);
+    let mut column = conventions::column_of_type(offset, &info.name, &info.mysql_type)?;
     (column.ty.flen, column.ty.decimal) = (info.flen.into(), info.decimal.into());
     if info.is_primary_key {
         column.ty.flag |= flag::PRI_KEY | flag::NOT_NULL;

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use binlog_archive::conventions::unquoted_text;
 use binlog_catalog::sql::{TokenKind, tokens};
 use binlog_catalog::{Column, ColumnType, Index, IndexColumn, Table, flag, tp};
 
@@ -130,30 +131,12 @@ pub(crate) fn type_arguments(column_type: &str) -> (Vec<i64>, Vec<String>) {
     let (mut numbers, mut names) = (Vec::new(), Vec::new());
     for token in tokens(column_type).skip_while(|token| !token.is_symbol('(')) {
         match token.kind {
-            TokenKind::Text => names.push(unquoted_name(token.text)),
+            TokenKind::Text => names.push(unquoted_text(token.text)),
             TokenKind::Word => numbers.extend(token.text.parse::<i64>()),
             TokenKind::QuotedName | TokenKind::Symbol(_) => {}
         }
     }
     (numbers, names)
-}
-
-/// Returns an ENUM or SET label without its quotes and escapes.
-fn unquoted_name(quoted: &str) -> String {
-    let inner = quoted.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\'')).unwrap_or(quoted);
-    let inner = inner.replace("''", "'");
-    let mut out = String::with_capacity(inner.len());
-    let mut chars = inner.chars();
-    while let Some(c) = chars.next() {
-        out.push(match (c, if c == '\\' { chars.next() } else { None }) {
-            ('\\', Some('n')) => '\n',
-            ('\\', Some('r')) => '\r',
-            ('\\', Some('0')) => '\0',
-            ('\\', Some(escaped)) => escaped,
-            (c, _) => c,
-        });
-    }
-    out
 }
 
 /// Returns the type code that TiDB and the MySQL protocol use for a type name.
