@@ -8,7 +8,9 @@
 //! - [`Packer`] makes the messages for Kafka, which have no details.
 //! - [`Encoder`] makes a message of an event, [`Decoder`] an event of a message.
 //! - [`read_message`] reads the messages of a large record one by one.
+//! - [`Chunks`] decodes a large message of Kafka in parts.
 
+mod chunks;
 mod decode;
 mod encode;
 pub mod message;
@@ -18,6 +20,7 @@ mod stream;
 mod table;
 mod value;
 
+pub use chunks::Chunks;
 pub use decode::{Decoded, Decoder};
 pub use encode::Encoder;
 pub use packer::{Packed, Packer};
