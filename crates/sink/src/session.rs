@@ -163,6 +163,18 @@ impl Session {
         number.ok_or_else(|| with_statement(sql)(sqlx::Error::RowNotFound))
     }
 
+    /// Takes the server's lock of this name, or keeps it. Returns false if another connection keeps it for
+    /// `wait_seconds`. The lock ends with the connection, which the server closes after `idle_seconds` without a
+    /// statement. Returns true if the server has no such locks. Not for SQLite.
+    pub async fn lock(&mut self, name: &str, wait_seconds: u32, idle_seconds: u32) -> bool {
+        if let Err(error) = self.execute(&format!("SET SESSION wait_timeout = {idle_seconds}")).await {
+            tracing::debug!(%error, "the server does not accept another wait_timeout");
+        }
+        let sql = format!("SELECT GET_LOCK({}, {wait_seconds})", literal::text(name));
+        let answer = self.fetch_number(&sql).await;
+        answer.inspect_err(|error| tracing::debug!(%error, "the server has no such locks")).ok() != Some(0)
+    }
+
     /// Runs a DDL. Unqualified names belong to `database`. `in_doubt`: the DDL may have run before.
     ///
     /// # Errors

@@ -234,15 +234,11 @@ impl RestoreTable {
 /// # Errors
 /// [`Error::RestoreInProgress`] if another connection keeps the lock for `timeout_seconds`.
 pub(crate) async fn lock_server(session: &mut Session, timeout_seconds: u32) -> Result<(), Error> {
-    if let Err(error) = session.execute(&format!("SET SESSION wait_timeout = {WAIT_TIMEOUT}")).await {
-        tracing::debug!(%error, "the server does not accept another wait_timeout");
+    if session.lock(SCHEMA, timeout_seconds, WAIT_TIMEOUT).await {
+        Ok(())
+    } else {
+        Err(Error::RestoreInProgress)
     }
-    match session.fetch_number(&format!("SELECT GET_LOCK('{SCHEMA}', {timeout_seconds})")).await {
-        Ok(0) => return Err(Error::RestoreInProgress),
-        Ok(_) => {}
-        Err(error) => tracing::debug!(%error, "the server has no such locks"),
-    }
-    Ok(())
 }
 
 /// Locks a SQLite file against other restores. SQLite's own locks end with each transaction, so this locks an empty
