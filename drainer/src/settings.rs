@@ -65,6 +65,7 @@ impl Settings {
             keep_transactions_whole: self.workers == 1,
             checkpoint_schema: self.checkpoint_schema.clone(),
             checkpoint_table: self.checkpoint_table.clone(),
+            checkpoint_topic: None,
             checkpoint_destination: self.checkpoint_destination.clone(),
             loopback_marks: self.loopback_marks,
             skip_missing_columns: self.skip_missing_columns,

@@ -100,6 +100,9 @@ pub struct SinkOptions {
     pub checkpoint_schema: String,
     /// Name of the checkpoint table (MySQL).
     pub checkpoint_table: String,
+    /// Keep the checkpoint of this Kafka topic, in the table format of the original's arbiter (MySQL). Its schema
+    /// version must be 0.
+    pub checkpoint_topic: Option<String>,
     /// Another server for the checkpoint table (MySQL). The progress and intent tables stay in the destination.
     pub checkpoint_destination: Option<MySqlDestination>,
     /// Marks the sink's transactions, for two clusters that replicate to each other (MySQL). `None`: no marks.
@@ -136,6 +139,7 @@ impl Default for SinkOptions {
             keep_transactions_whole: false,
             checkpoint_schema: "tidb_binlog".to_owned(),
             checkpoint_table: "checkpoint".to_owned(),
+            checkpoint_topic: None,
             checkpoint_destination: None,
             loopback_marks: None,
             skip_missing_columns: false,

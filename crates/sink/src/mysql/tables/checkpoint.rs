@@ -12,6 +12,7 @@ use binlog_types::{ClusterId, CommitTs};
 use sqlx::Row as _;
 use tokio::time::Instant;
 
+use super::topic_row;
 use crate::checkpoint::{TsMap, checkpoint_json, parse_checkpoint};
 use crate::mysql::session::connection::Connection;
 use crate::sql::literal;
@@ -60,6 +61,8 @@ impl LastSaved {
 #[derive(Debug)]
 pub(crate) struct CheckpointTable {
     cluster: ClusterId,
+    /// See [`SinkOptions::checkpoint_topic`].
+    topic: Option<String>,
     schema: String,
     /// Quoted, with the schema.
     table: String,
@@ -81,6 +84,7 @@ impl CheckpointTable {
         let schema = backtick(&options.checkpoint_schema);
         CheckpointTable {
             cluster: options.cluster_id,
+            topic: options.checkpoint_topic.clone(),
             table: format!("{schema}.{}", backtick(&options.checkpoint_table)),
             history_table: format!("{schema}.{}", backtick(&format!("{}_history", options.checkpoint_table))),
             schema,
@@ -100,12 +104,13 @@ impl CheckpointTable {
         let connection = self.separate_connection.as_mut().unwrap_or(main);
         connection.open().await?;
         let sink_error = Error::cannot("create the checkpoint table");
+        let columns = match self.topic {
+            Some(_) => topic_row::COLUMNS,
+            None => "clusterID bigint unsigned primary key, checkPoint MEDIUMTEXT",
+        };
         for sql in [
             format!("create schema if not exists {}", self.schema),
-            format!(
-                "create table if not exists {}(clusterID bigint unsigned primary key, checkPoint MEDIUMTEXT)",
-                self.table
-            ),
+            format!("create table if not exists {}({columns})", self.table),
             format!(
                 "create table if not exists {}(clusterID bigint unsigned not null, slot int not null, checkPoint mediumtext, \
                  saved_at timestamp not null default current_timestamp, primary key (clusterID, slot))",
@@ -179,7 +184,10 @@ impl CheckpointTable {
 
     async fn read_text(&mut self, main: &mut Connection) -> Result<Option<String>, Error> {
         let sink_error = Error::cannot("read the checkpoint");
-        let sql = format!("select checkPoint from {} where clusterID = {}", self.table, self.cluster);
+        let sql = match &self.topic {
+            Some(topic) => topic_row::select(&self.table, topic),
+            None => format!("select checkPoint from {} where clusterID = {}", self.table, self.cluster),
+        };
         let connection = self.separate_connection.as_mut().unwrap_or(main);
         let rows = connection.fetch(&sql).await.map_err(&sink_error)?;
         match rows.first() {
@@ -190,7 +198,10 @@ impl CheckpointTable {
 
     /// Whether the next checkpoint should get the current timestamp of a TiDB destination.
     pub(crate) fn wants_destination_time(&self) -> bool {
-        self.destination_time_read_at.is_none_or(|read_at| read_at.elapsed() >= DESTINATION_TIME_INTERVAL)
+        self.topic.is_none()
+            && self
+                .destination_time_read_at
+                .is_none_or(|read_at| read_at.elapsed() >= DESTINATION_TIME_INTERVAL)
     }
 
     /// Records that the destination's timestamp is read now.
@@ -226,13 +237,14 @@ impl CheckpointTable {
         connection.execute(&sql).await.map_err(Error::cannot("save the checkpoint"))?;
         self.last_saved = Some(last_saved);
         let (table, cluster, new_text) = (self.table.clone(), self.cluster, literal::text(&json));
-        let sql = match &self.stored_text {
-            Some(old_text) => format!(
+        let sql = match (&self.topic, &self.stored_text) {
+            (Some(topic), old_text) => topic_row::save(&table, topic, old_text.as_deref(), checkpoint),
+            (None, Some(old_text)) => format!(
                 "update {table} set checkPoint = {new_text} where clusterID = {cluster} and checkPoint = {}",
                 literal::text(old_text)
             ),
             // If the row already exists, overwrite it only if its checkpoint is NULL.
-            None => format!(
+            (None, None) => format!(
                 "insert into {table} values({cluster}, {new_text}) on duplicate key update checkPoint = ifnull(checkPoint, values(checkPoint))"
             ),
         };

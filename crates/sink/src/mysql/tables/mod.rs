@@ -4,3 +4,4 @@ pub(crate) mod checkpoint;
 pub(crate) mod loopback;
 pub(crate) mod sink_tables;
 pub(crate) mod state;
+mod topic_row;

@@ -1,0 +1,30 @@
+//! The statements for a checkpoint in the format of the original's arbiter: a row for each Kafka topic, with the
+//! commit_ts, and a status that is 0 after a clean stop.
+
+use crate::Checkpoint;
+use crate::sql::literal;
+
+/// The row as the text of a drainer's checkpoint, so that all other code handles only that format.
+const AS_TEXT: &str = r#"concat('{"consistent":', if(status = 0, 'true', 'false'), ',"commitTS":', ts, ',"ts-map":{},"schema-version":0}')"#;
+
+pub(super) const COLUMNS: &str =
+    "topic_name VARCHAR(255) PRIMARY KEY, ts BIGINT NOT NULL, status INT NOT NULL";
+
+pub(super) fn select(table: &str, topic: &str) -> String {
+    format!("select {AS_TEXT} from {table} where topic_name = {}", literal::text(topic))
+}
+
+/// Writes the row only if it still has `old_text`. `None`: only if there is no row.
+pub(super) fn save(table: &str, topic: &str, old_text: Option<&str>, new: &Checkpoint) -> String {
+    let (topic, ts, status) = (literal::text(topic), new.commit_ts, u8::from(!new.consistent));
+    match old_text.map(literal::text) {
+        Some(old) => {
+            format!(
+                "update {table} set ts = {ts}, status = {status} where topic_name = {topic} and {AS_TEXT} = {old}"
+            )
+        }
+        None => {
+            format!("insert ignore into {table} (topic_name, ts, status) values({topic}, {ts}, {status})")
+        }
+    }
+}
