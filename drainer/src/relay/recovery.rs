@@ -5,7 +5,7 @@ use std::mem;
 use std::path::Path;
 
 use binlog_archive::framing::list_files;
-use binlog_catalog::{Ddl, Event};
+use binlog_catalog::Event;
 use binlog_secondary::Decoded;
 use binlog_sink::{Checkpoint, Destination, Session, Sink, TableMapper, key_columns};
 use binlog_types::{ClusterId, CommitTs, SchemaVersion};
@@ -188,15 +188,10 @@ impl Recovery<'_> {
             // The Go version also logs the DDL that it does not apply.
             Event::Ddl(_) if !self.sync_ddl => {}
             Event::Ddl(ddl) => {
-                // With a checkpoint before and after each DDL, only the first DDL of a run can be in doubt.
                 self.apply_events().await?;
-                self.save_checkpoint(ddl.commit_ts.ts().prev().into(), false).await?;
-                let query = format!("use `{}`; {}", ddl.schema.replace('`', "``"), ddl.query);
-                let ddl = if ddl.schema.is_empty() { ddl } else { Ddl { query, ..ddl } };
-                let in_doubt = !mem::replace(&mut self.has_run_ddl, true);
-                mapper.run_ddl(&ddl, in_doubt).await.map_err(RelayError::from)?;
-                self.sink.reread_tables();
-                self.save_checkpoint(ddl.commit_ts, false).await?;
+                let (commit_ts, in_doubt) = (ddl.commit_ts, !mem::replace(&mut self.has_run_ddl, true));
+                Box::pin(mapper.apply_ddl(&mut self.sink, ddl, in_doubt)).await.map_err(RelayError::from)?;
+                self.position = commit_ts;
             }
         }
         self.mapper = Some(mapper);

@@ -25,6 +25,17 @@ impl TableMapper {
         } else {
             self.execute(&statement, ddl, &text, in_doubt).await?
         };
+        if let StatementOutcome::Unsupported(why) = &outcome
+            && let Some(text) = Statement::parse(&text).without_mysql_8_parts()
+        {
+            tracing::warn!(
+                commit_ts = ddl.commit_ts.raw(),
+                statement = text,
+                why,
+                "running a DDL without its indexes over expressions, and without ENFORCED"
+            );
+            outcome = self.execute(&statement, ddl, &text, in_doubt).await?;
+        }
         if let StatementOutcome::HasPrimaryKey(why) = outcome {
             outcome = self.replace_primary_key(&statement, ddl, why).await?;
         }

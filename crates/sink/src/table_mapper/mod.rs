@@ -1,11 +1,13 @@
-//! Maps rows of the Go version's binlog files and relay log to the destination's tables.
+//! Maps rows of the Go version's binlog files, relay log and Kafka messages to the destination's tables.
 //!
 //! The files contain column names and types, but no key definitions. The mapper reads each table's keys from the
 //! destination, and caches them until the next DDL.
 
 mod collations;
 mod ddl;
+mod ddl_log;
 pub(crate) mod error;
+mod message_ddl;
 #[cfg(test)]
 mod tests;
 
@@ -16,8 +18,9 @@ use binlog_catalog::{ChangeKind, Column, Row, Table, TableRef, Transaction};
 use binlog_types::{CommitTs, StartTs};
 
 use self::collations::Collations;
+use self::ddl_log::DdlLog;
 use self::error::MapperError as Error;
-use crate::{Destination, Session};
+use crate::{Destination, Session, SinkOptions};
 
 /// The capacity of the mapping cache. When the cache is full, it is cleared.
 const MAX_MAPPINGS: usize = 4096;
@@ -37,6 +40,8 @@ struct Mapping {
 pub struct TableMapper {
     session: Session,
     collations: Collations,
+    /// Only for SQLite: see [`TableMapper::read_definitions`].
+    ddl_log: Option<DdlLog>,
     destination_tables: HashMap<(String, String), TableRef>,
     /// Keyed by the database name and the address of the table definition from the files.
     mappings: HashMap<(Arc<str>, usize), Arc<Mapping>>,
@@ -55,11 +60,30 @@ impl TableMapper {
         Ok(TableMapper {
             session,
             collations,
+            ddl_log: None,
             destination_tables: HashMap::new(),
             mappings: HashMap::new(),
             last_commit_ts: CommitTs::ZERO,
             earlier_records: 0,
         })
+    }
+
+    /// Prepares the mapper for a SQLite file. Its tables are those that [`TableMapper::apply_ddl`] has created up to
+    /// the checkpoint. Does nothing for a server.
+    pub async fn read_definitions(
+        &mut self,
+        options: &SinkOptions,
+        checkpoint: CommitTs,
+    ) -> Result<(), Error> {
+        if self.session.is_sqlite() {
+            self.ddl_log = Some(DdlLog::open(&mut self.session, options, checkpoint).await?);
+        }
+        Ok(())
+    }
+
+    fn forget_tables(&mut self) {
+        self.destination_tables.clear();
+        self.mappings.clear();
     }
 
     /// Gives the rows the columns and keys that their tables have in the destination now.
@@ -111,17 +135,19 @@ impl TableMapper {
     }
 
     /// Returns the destination's definition of `file_table`.
-    async fn describe(&mut self, file_table: &TableRef, commit_ts: CommitTs) -> Result<TableRef, Error> {
+    pub async fn describe(&mut self, file_table: &TableRef, commit_ts: CommitTs) -> Result<TableRef, Error> {
         let name = (file_table.schema.to_string(), file_table.table.name.clone());
         if let Some(known) = self.destination_tables.get(&name) {
             return Ok(known.clone());
         }
+        let missing = || Error::MissingTable { table: format!("{}.{}", name.0, name.1), commit_ts };
+        if let Some(log) = &self.ddl_log {
+            return log.definitions.table(&name.0, &name.1).cloned().ok_or_else(missing);
+        }
         let described = self.session.describe(&name.0, &name.1).await;
         let described =
             described.map_err(|source| Error::Sink { position: commit_ts.ts().prev().into(), source })?;
-        let Some(table) = described else {
-            return Err(Error::MissingTable { table: format!("{}.{}", name.0, name.1), commit_ts });
-        };
+        let table = described.ok_or_else(missing)?;
         if crate::key_columns(&table).is_none() {
             tracing::warn!(table = %format!("{}.{}", name.0, name.1), "the table has no key, so its rows are applied one after the other, which is slower");
         }
