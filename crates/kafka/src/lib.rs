@@ -2,12 +2,15 @@
 //!
 //! - [`ClientSettings`] say how to reach the brokers: addresses, TLS, and any other property of librdkafka.
 //! - [`Producer`] writes messages in order, and tells which are acknowledged.
+//! - `Consumer` reads a topic.
 //! - `Context` writes librdkafka's log to ours.
 //!
 //! Without the feature `client`, librdkafka is not built, and a producer refuses to connect.
 
 #[cfg(feature = "client")]
 mod client;
+#[cfg(feature = "client")]
+mod consumer;
 mod error;
 #[cfg_attr(not(feature = "client"), path = "no_link.rs")]
 mod link;
@@ -18,6 +21,8 @@ mod settings;
 
 #[cfg(feature = "client")]
 pub use client::Context;
+#[cfg(feature = "client")]
+pub use consumer::{Consumer, ReadError, ReceivedMessage};
 pub use error::Error;
 pub use producer::Producer;
 pub use properties::Properties;
