@@ -23,6 +23,8 @@ fn all_programs() -> Vec<ProgramWithCommands> {
     vec![
         with_commands(&binlog_server::PROGRAM, Vec::new()),
         with_commands(&binlog_drainer::PROGRAM, Vec::new()),
+        #[cfg(feature = "arbiter")]
+        with_commands(&binlog_arbiter::PROGRAM, Vec::new()),
         with_commands(
             &binlog_reparo::PROGRAM,
             reparo_commands.into_iter().map(|(name, command)| (name, command.program())).collect(),

@@ -12,12 +12,14 @@ use crate::ctl;
 
 /// Runs one command of `tools`, and returns the exit code of the process. `args` is the command line without the program's name.
 ///
-/// `tools pump …` runs the pump, and likewise for `drainer`, `reparo` and `binlogctl`. So the playground needs only one
-/// executable, and building it takes only one link step.
+/// `tools pump …` runs the pump, and likewise for `drainer`, `arbiter`, `reparo` and `binlogctl`. So the playground needs
+/// only one executable, and building it takes only one link step.
 pub fn main(mut args: Vec<OsString>) -> ExitCode {
     let program: Option<fn(Vec<OsString>) -> ExitCode> = match args.first().and_then(|word| word.to_str()) {
         Some("pump") => Some(binlog_server::main),
         Some("drainer") => Some(binlog_drainer::main),
+        #[cfg(feature = "arbiter")]
+        Some("arbiter") => Some(binlog_arbiter::main),
         Some("reparo") => Some(binlog_reparo::main),
         Some("binlogctl") => Some(binlogctl),
         _ => None,

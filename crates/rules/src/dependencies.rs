@@ -12,6 +12,7 @@ const FORBIDDEN: &[(&str, &[&str], &str)] = &[
         &["rocksdb"],
         "the drainer reads pumps over the network; RocksDB would double its size",
     ),
+    ("binlog-arbiter", &["rocksdb"], "the arbiter reads only Kafka"),
     ("binlog-storage", &["tonic", "sqlx", "clap"], "the engine knows neither the network, SQL nor flags"),
     ("binlog-types", &["tokio", "prost"], "the types do no I/O"),
     ("binlog-sink", &["rocksdb", "clap"], "the drainer links the sink"),
@@ -21,7 +22,7 @@ const FORBIDDEN: &[(&str, &[&str], &str)] = &[
 /// Crates with a program. Only two others may import them: `tools` starts all programs for the playground, and the benchmarks
 /// measure them.
 const PROGRAMS: &[&str] =
-    &["binlog-server", "binlog-drainer", "binlog-reparo", "binlog-tools", "binlog-bench"];
+    &["binlog-server", "binlog-drainer", "binlog-arbiter", "binlog-reparo", "binlog-tools", "binlog-bench"];
 const MAY_IMPORT_PROGRAMS: &[&str] = &["binlog-tools", "binlog-bench"];
 
 /// Crates that are no part of the product.

@@ -1,0 +1,235 @@
+//! Passes events to the sink, which writes them to the destination, and saves the checkpoint.
+
+use std::collections::VecDeque;
+use std::mem;
+use std::sync::Arc;
+use std::time::Duration;
+
+use binlog_catalog::{Ddl, Event, Transaction};
+use binlog_sink::{Checkpoint, Destination, Sink, TableMapper, Ticket};
+use binlog_types::{CommitTs, SchemaVersion, StartTs};
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use crate::bookmark::{Bookmark, BookmarkTable};
+use crate::config::ExtraUniqueKeys;
+use crate::error::Error;
+use crate::metrics::{Metrics, Tally};
+use crate::reader::{Batch, Received};
+use crate::settings::Settings;
+use crate::unique_keys::{ExtraKey, UniqueKeys, relaxing_ddl};
+
+/// The shortest time between two checkpoints, except at a DDL.
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
+/// The most batches in the sink. This limits the memory.
+const MAX_SUBMISSIONS: usize = 4;
+
+pub(crate) struct Applier<'a> {
+    settings: &'a Settings,
+    metrics: Arc<Metrics>,
+    sink: Sink,
+    mapper: TableMapper,
+    bookmarks: BookmarkTable,
+    unique_keys: UniqueKeys,
+    /// The transactions that wait for the sink, and the place after the last complete one.
+    waiting: (Vec<Event>, Option<Bookmark>),
+    submitted: VecDeque<(Ticket, Option<Bookmark>, Tally)>,
+    /// Everything up to here is durable.
+    position: CommitTs,
+    /// The same place as a bookmark, if that is not saved yet.
+    unsaved: Option<Bookmark>,
+    saved_at: Instant,
+    has_checkpoint: bool,
+    /// A run that has crashed may have applied messages that this one has not reached yet.
+    in_doubt: bool,
+    has_run_ddl: bool,
+    is_mid_transaction: bool,
+}
+
+impl<'a> Applier<'a> {
+    pub(crate) fn new(
+        settings: &'a Settings,
+        metrics: Arc<Metrics>,
+        sink: Sink,
+        mapper: TableMapper,
+        bookmarks: BookmarkTable,
+        checkpoint: Option<Checkpoint>,
+    ) -> Self {
+        Applier {
+            settings,
+            metrics,
+            sink,
+            mapper,
+            bookmarks,
+            unique_keys: UniqueKeys::default(),
+            waiting: Default::default(),
+            submitted: VecDeque::new(),
+            position: checkpoint.map_or(settings.initial_commit_ts, |checkpoint| checkpoint.commit_ts),
+            unsaved: None,
+            saved_at: Instant::now(),
+            has_checkpoint: checkpoint.is_some(),
+            in_doubt: checkpoint.is_some_and(|checkpoint| !checkpoint.consistent),
+            has_run_ddl: false,
+            is_mid_transaction: false,
+        }
+    }
+
+    /// Runs until there are no more batches, or until `stop` and the end of a transaction. Then saves the checkpoint.
+    pub(crate) async fn run(
+        mut self,
+        mut batches: mpsc::Receiver<Batch>,
+        stop: &CancellationToken,
+    ) -> Result<(), Error> {
+        if self.has_checkpoint {
+            self.save_checkpoint(false).await?;
+        }
+        loop {
+            self.metrics.set_queue_sizes(batches.len(), self.sink.unfinished_jobs());
+            let has_room =
+                self.submitted.is_empty() || self.submitted.len() < MAX_SUBMISSIONS && self.sink.has_room();
+            tokio::select! {
+                biased;
+                () = stop.cancelled(), if !self.is_mid_transaction => break,
+                () = tokio::time::sleep_until(self.saved_at + CHECKPOINT_INTERVAL), if self.unsaved.is_some() => {
+                    self.save_checkpoint(false).await?;
+                }
+                finished = self.sink.wait_for_progress(), if !self.submitted.is_empty() => self.finish(finished)?,
+                batch = batches.recv(), if has_room => match batch {
+                    Some(batch) => Box::pin(self.add_batch(batch)).await?,
+                    None => break,
+                },
+            }
+        }
+        drop(batches);
+        self.finish_all().await?;
+        if self.has_checkpoint {
+            let consistent = !self.is_mid_transaction && !self.in_doubt;
+            self.save_checkpoint(consistent).await?;
+            tracing::info!(checkpoint = %self.position, consistent, "saved the last checkpoint");
+        }
+        self.mapper.close().await;
+        self.bookmarks.close().await;
+        self.sink.close().await.map_err(|source| Error::ApplyFailed { after: self.position, source })
+    }
+
+    async fn add_batch(&mut self, batch: Batch) -> Result<(), Error> {
+        // The first change needs a checkpoint, so that a restart begins at the same place whatever its settings.
+        if !self.has_checkpoint && !batch.events.is_empty() {
+            self.save_checkpoint(false).await?;
+        }
+        for Received { event, offset, number, end } in batch.events {
+            match event {
+                Event::Transaction(txn) => {
+                    self.check_unique_keys(&txn).await?;
+                    let txn = self.mapper.map_transaction(txn).await?;
+                    self.waiting
+                        .0
+                        .push(Event::Transaction(Transaction { start_ts: StartTs::new(number), ..txn }));
+                }
+                Event::Ddl(ddl) => self.apply_ddl(ddl, offset).await?,
+            }
+            self.waiting.1 = end.or(self.waiting.1);
+            self.is_mid_transaction = end.is_none();
+        }
+        self.waiting.1 = batch.end.or(self.waiting.1);
+        self.in_doubt &= !batch.has_caught_up;
+        self.submit().await
+    }
+
+    async fn apply_ddl(&mut self, ddl: Ddl, offset: i64) -> Result<(), Error> {
+        let commit_ts = ddl.commit_ts;
+        self.finish_all().await?;
+        // With this bookmark, a restart applies no row from before the DDL again.
+        self.unsaved = None;
+        self.bookmarks.save(Bookmark { commit_ts, offset }).await.map_err(|source| self.failed(source))?;
+        tracing::info!(%commit_ts, database = ddl.schema, statement = %binlog_sink::shorten_sql(&ddl.query), "applying a DDL");
+        let in_doubt = !mem::replace(&mut self.has_run_ddl, true) && self.in_doubt;
+        Box::pin(self.mapper.apply_ddl(&mut self.sink, ddl, in_doubt)).await?;
+        self.unique_keys.check_again();
+        self.position = commit_ts;
+        self.metrics.count_ddl(commit_ts);
+        Ok(())
+    }
+
+    async fn check_unique_keys(&mut self, txn: &Transaction) -> Result<(), Error> {
+        let (policy, commit_ts) = (self.settings.extra_unique_keys, txn.commit_ts);
+        let of_one_table = txn.changes.chunk_by(|a, b| Arc::ptr_eq(&a.table.table, &b.table.table));
+        for source in of_one_table.filter_map(|changes| Some(&changes.first()?.table)) {
+            if self.unique_keys.is_checked(source) {
+                continue;
+            }
+            let destination = self.mapper.describe(source, commit_ts).await?;
+            for ExtraKey { index, was_listed } in self.unique_keys.check(source, &destination) {
+                let (table, key) = (format!("{}.{}", source.schema, source.table.name), index.name.clone());
+                let is_server = matches!(self.settings.destination, Destination::MySql(_));
+                if is_server && (was_listed || policy == ExtraUniqueKeys::Relax) {
+                    tracing::warn!(table, key, %commit_ts, "the source does not enforce this unique key; the destination stops to do so, too");
+                    // The table may become keyless, so its earlier rows must not be applied again.
+                    self.finish_all().await?;
+                    self.save_checkpoint(false).await?;
+                    Box::pin(self.mapper.run_ddl(&relaxing_ddl(source, &index, commit_ts), false)).await?;
+                    self.sink.reread_tables();
+                } else if policy != ExtraUniqueKeys::Keep {
+                    return Err(Error::ExtraUniqueKey { table, key, commit_ts });
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn submit(&mut self) -> Result<(), Error> {
+        let (events, end) = mem::take(&mut self.waiting);
+        if !events.is_empty() {
+            let tally = Tally::of(&events);
+            let ticket = self.sink.submit(events).await.map_err(|source| self.failed(source))?;
+            self.submitted.push_back((ticket, end, tally));
+        } else if let Some((_, last_end, _)) = self.submitted.back_mut() {
+            *last_end = end.or(*last_end);
+        } else {
+            self.advance(end);
+        }
+        Ok(())
+    }
+
+    /// Waits until all transactions so far are durable.
+    async fn finish_all(&mut self) -> Result<(), Error> {
+        self.submit().await?;
+        while !self.submitted.is_empty() {
+            let finished = self.sink.wait_for_progress().await;
+            self.finish(finished)?;
+        }
+        Ok(())
+    }
+
+    fn finish(&mut self, finished: Result<Ticket, binlog_sink::Error>) -> Result<(), Error> {
+        let finished = finished.map_err(|source| self.failed(source))?;
+        while let Some((_, end, tally)) = self.submitted.pop_front_if(|(ticket, ..)| *ticket <= finished) {
+            self.metrics.count(&tally);
+            self.advance(end);
+        }
+        Ok(())
+    }
+
+    fn advance(&mut self, end: Option<Bookmark>) {
+        if let Some(end) = end {
+            (self.position, self.unsaved) = (end.commit_ts, Some(end));
+        }
+    }
+
+    async fn save_checkpoint(&mut self, consistent: bool) -> Result<(), Error> {
+        if let Some(bookmark) = self.unsaved.take() {
+            self.bookmarks.save(bookmark).await.map_err(|source| self.failed(source))?;
+        }
+        let checkpoint =
+            Checkpoint { commit_ts: self.position, schema_version: SchemaVersion(0), consistent };
+        self.sink.save_checkpoint(checkpoint).await.map_err(|source| self.failed(source))?;
+        (self.saved_at, self.has_checkpoint) = (Instant::now(), true);
+        self.metrics.set_checkpoint(self.position);
+        Ok(())
+    }
+
+    fn failed(&self, source: binlog_sink::Error) -> Error {
+        Error::ApplyFailed { after: self.position, source }
+    }
+}

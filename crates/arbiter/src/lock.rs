@@ -1,0 +1,54 @@
+//! Keeps a second arbiter from applying the same topic to the same destination. It would write old rows over new ones.
+
+use std::fs::{File, TryLockError};
+use std::time::Duration;
+
+use binlog_sink::{Destination, Session};
+
+use crate::error::Error;
+use crate::settings::Settings;
+
+/// After an arbiter was killed, the server releases its lock with a short delay.
+const WAIT_SECONDS: u32 = 5;
+/// After this time, the server releases the lock of an arbiter whose machine has failed.
+const IDLE_SECONDS: u32 = 60;
+const KEEP_INTERVAL: Duration = Duration::from_secs(5);
+
+pub(crate) enum Lock {
+    Server { session: Session, name: String, topic: String },
+    File { _file: File },
+}
+
+impl Lock {
+    pub(crate) async fn take(settings: &Settings) -> Result<Self, Error> {
+        let topic = settings.topic.clone();
+        if let Destination::Sqlite(path) = &settings.destination {
+            let path = path.with_added_extension(format!("{topic}.lock"));
+            let file_error = || Error::system(format!("lock {}", path.display()));
+            let file = File::create(&path).map_err(file_error())?;
+            return match file.try_lock() {
+                Ok(()) => Ok(Lock::File { _file: file }),
+                Err(TryLockError::WouldBlock) => Err(Error::Locked { topic }),
+                Err(TryLockError::Error(source)) => Err(file_error()(source)),
+            };
+        }
+        let mut session =
+            Session::open(&settings.destination).await.map_err(Error::DestinationUnavailable)?;
+        let name = format!("tidb_binlog_arbiter_{}", settings.sink.cluster_id);
+        if !session.lock(&name, WAIT_SECONDS, IDLE_SECONDS).await {
+            return Err(Error::Locked { topic });
+        }
+        Ok(Lock::Server { session, name, topic })
+    }
+
+    /// Keeps the lock, and takes it again after a lost connection. Returns only if another arbiter has taken it.
+    pub(crate) async fn keep(&mut self) -> Error {
+        let Lock::Server { session, name, topic } = self else { return std::future::pending().await };
+        loop {
+            tokio::time::sleep(KEEP_INTERVAL).await;
+            if !session.lock(name, WAIT_SECONDS, IDLE_SECONDS).await {
+                return Error::Locked { topic: topic.clone() };
+            }
+        }
+    }
+}

@@ -1,0 +1,183 @@
+//! Reads the new messages of the topic, and decodes them into batches of events.
+
+use std::mem;
+use std::sync::Arc;
+use std::time::Duration;
+
+use binlog_catalog::Event;
+use binlog_kafka::{ReadError, ReceivedMessage};
+use binlog_secondary::{Chunks, Decoder};
+use binlog_types::{CommitTs, Range};
+use bytes::Bytes;
+use tokio::sync::mpsc;
+
+use crate::bookmark::Bookmark;
+use crate::error::Error;
+use crate::repeats::Repeats;
+use crate::settings::Settings;
+use crate::topic::{POLL_INTERVAL, Topic};
+
+/// A batch has the events of about this many bytes of messages. A larger message is decoded in chunks.
+const BATCH_BYTES: usize = 256 << 10;
+
+/// An event, or a chunk of one.
+pub(crate) struct Received {
+    pub(crate) event: Event,
+    pub(crate) offset: i64,
+    /// Tells the transactions of one commit_ts apart.
+    pub(crate) number: u64,
+    /// The place after the message. `None`: more chunks follow.
+    pub(crate) end: Option<Bookmark>,
+}
+
+#[derive(Default)]
+pub(crate) struct Batch {
+    pub(crate) events: Vec<Received>,
+    /// The place after the events, and after the dropped messages that follow them.
+    pub(crate) end: Option<Bookmark>,
+    /// Whether the reader has passed all that the topic had at the start. No earlier run has applied more.
+    pub(crate) has_caught_up: bool,
+    bytes: usize,
+}
+
+pub(crate) struct Reader {
+    settings: Arc<Settings>,
+    topic: Topic,
+    repeats: Repeats,
+    decoder: Decoder,
+    batch: Batch,
+    /// All messages before this offset are applied or on their way.
+    known_offset: i64,
+    /// The end of the topic at the last search.
+    end_offset: i64,
+    /// Whether the topic has lost messages that the next one may not follow.
+    may_have_gap: bool,
+}
+
+impl Reader {
+    pub(crate) fn new(
+        settings: Arc<Settings>,
+        topic: Topic,
+        checkpoint: CommitTs,
+        bookmark: Option<Bookmark>,
+    ) -> Self {
+        Reader {
+            decoder: Decoder::new(settings.zone.clone()),
+            settings,
+            topic,
+            repeats: Repeats::new(checkpoint, bookmark),
+            batch: Batch::default(),
+            known_offset: bookmark
+                .filter(|bookmark| bookmark.commit_ts <= checkpoint)
+                .map_or(0, |bookmark| bookmark.offset),
+            end_offset: 0,
+            may_have_gap: false,
+        }
+    }
+
+    /// Reads until the topic is stopped, or nobody takes the batches. Sends all events before an error. Blocks.
+    pub(crate) fn run(mut self, batches: &mpsc::Sender<Batch>) -> Result<(), Error> {
+        let result = self.read(batches);
+        self.send(batches);
+        result
+    }
+
+    fn read(&mut self, batches: &mpsc::Sender<Batch>) -> Result<(), Error> {
+        self.seek()?;
+        while !self.topic.is_stopped() && !batches.is_closed() {
+            let timeout = if self.batch.bytes == 0 { POLL_INTERVAL } else { Duration::ZERO };
+            match self.topic.receive(timeout) {
+                Ok(Some(message)) => self.add(message, batches)?,
+                Ok(None) => self.send(batches),
+                Err(ReadError::OutOfRange) => {
+                    self.send(batches);
+                    self.seek()?;
+                }
+                Err(source) => return Err(self.topic.error(source)),
+            }
+        }
+        Ok(())
+    }
+
+    fn seek(&mut self) -> Result<(), Error> {
+        let offsets = self.topic.seek_before(self.repeats.highest())?;
+        tracing::info!(offset = offsets.start, end = offsets.end, "reading the topic");
+        // Above the known offset, Kafka has deleted messages. Below it, the topic may be a new one of the same name.
+        (self.may_have_gap, self.end_offset) = (offsets.start != self.known_offset, offsets.end);
+        if self.may_have_gap && offsets.is_empty() && !self.topic.is_stopped() {
+            tracing::warn!(
+                "the topic is empty, and may have lost messages; the next message shows the end of the gap"
+            );
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, message: ReceivedMessage, batches: &mpsc::Sender<Batch>) -> Result<(), Error> {
+        let (offset, bytes) = (message.offset, Bytes::from(message.bytes));
+        let undecodable = |why| Error::Undecodable { offset, why };
+        if self.settings.skipped_offsets.contains(&offset.unsigned_abs()) {
+            tracing::warn!(offset, "skipped as the operator ordered");
+            return Ok(());
+        }
+        let mut chunks = match Chunks::new(bytes.clone()) {
+            // An earlier run has skipped it.
+            Err(_) if offset < self.known_offset => return Ok(()),
+            chunks => chunks.map_err(undecodable)?,
+        };
+        let commit_ts = chunks.commit_ts();
+        if mem::take(&mut self.may_have_gap) {
+            self.check_gap(Range { after: self.repeats.highest(), through: commit_ts.ts().prev().into() })?;
+        }
+        let mut number = self.repeats.number(offset, commit_ts, chunks.is_ddl(), &bytes);
+        if number.is_none() {
+            tracing::debug!(offset, %commit_ts, "dropped a message that is applied already");
+        } else if self.settings.skipped_commits.contains(&commit_ts.raw()) {
+            tracing::warn!(%commit_ts, "skipped as the operator ordered");
+            number = None;
+        }
+        let end = Bookmark { commit_ts: self.repeats.highest(), offset: offset + 1 };
+        if let Some(number) = number {
+            let max_bytes = if self.settings.sink.keep_transactions_whole { usize::MAX } else { BATCH_BYTES };
+            loop {
+                let event = chunks.decode_next(&mut self.decoder, max_bytes).map_err(undecodable)?;
+                let end = (!chunks.has_more()).then_some(end);
+                self.batch.events.push(Received { event, offset, number, end });
+                if end.is_some() {
+                    break;
+                }
+                self.batch.end = None;
+                self.send(batches);
+                if batches.is_closed() {
+                    return Ok(());
+                }
+            }
+        }
+        if self.repeats.has_reached_checkpoint() {
+            (self.batch.end, self.known_offset) = (Some(end), end.offset);
+        }
+        self.batch.has_caught_up = end.offset >= self.end_offset;
+        self.batch.bytes += bytes.len();
+        if self.batch.bytes >= BATCH_BYTES {
+            self.send(batches);
+        }
+        Ok(())
+    }
+
+    fn check_gap(&self, gap: Range) -> Result<(), Error> {
+        if gap.is_empty() {
+            return Ok(());
+        }
+        if !self.settings.accepted_gaps.iter().any(|accepted| accepted.covers(gap)) {
+            return Err(Error::Gap(gap));
+        }
+        tracing::warn!(%gap, "continuing after a gap, as the operator ordered");
+        Ok(())
+    }
+
+    fn send(&mut self, batches: &mpsc::Sender<Batch>) {
+        if self.batch.bytes > 0 || !self.batch.events.is_empty() {
+            // This fails if the arbiter is stopping. The caller notices that.
+            let _ = batches.blocking_send(mem::take(&mut self.batch));
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! Starts the parts of an arbiter in order, and stops them.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::routing::get;
+use binlog_sink::{Sink, SinkOptions, TableMapper};
+use binlog_types::SystemClock;
+use tokio::net::TcpListener;
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+
+use crate::apply::Applier;
+use crate::bookmark::BookmarkTable;
+use crate::error::Error;
+use crate::lock::Lock;
+use crate::metrics::Metrics;
+use crate::reader::Reader;
+use crate::settings::Settings;
+use crate::topic::Topic;
+
+/// How many batches may wait between the reader and the sink.
+const MAX_WAITING_BATCHES: usize = 4;
+
+/// Applies the topic until `stop` is cancelled, or something fails.
+pub(crate) async fn run(settings: Settings, stop: CancellationToken) -> Result<(), Error> {
+    let settings = Arc::new(settings);
+    let metrics = Arc::new(Metrics::new(SystemClock::handle())?);
+    serve_metrics(&settings, &metrics).await?;
+    // The lock comes first, because a new sink ends the statements of the previous one.
+    let Some(lock) = stop.run_until_cancelled(Box::pin(Lock::take(&settings))).await else { return Ok(()) };
+    let mut lock = lock?;
+    tokio::select! {
+        error = lock.keep() => Err(error),
+        result = Box::pin(apply_topic(settings, metrics, stop)) => result,
+    }
+}
+
+async fn apply_topic(
+    settings: Arc<Settings>,
+    metrics: Arc<Metrics>,
+    stop: CancellationToken,
+) -> Result<(), Error> {
+    let options = SinkOptions { observer: Some(metrics.statement_observer()), ..settings.sink.clone() };
+    let sink = Sink::open(&settings.destination, options).await.map_err(Error::DestinationUnavailable)?;
+    let checkpoint = sink.checkpoint().await.map_err(Error::DestinationUnavailable)?;
+    let after = checkpoint.map_or(settings.initial_commit_ts, |checkpoint| checkpoint.commit_ts);
+    let mut mapper = TableMapper::open(&settings.destination, settings.sink.source_compares_bytes).await?;
+    mapper.read_definitions(&settings.sink, after).await?;
+    let (bookmarks, bookmark) =
+        BookmarkTable::open(&settings).await.map_err(Error::DestinationUnavailable)?;
+    tracing::info!(topic = settings.topic, %after, has_checkpoint = checkpoint.is_some(), "arbiter starts");
+
+    let stop_reading = CancellationToken::new();
+    let topic = Topic::new(Arc::clone(&settings), stop_reading.clone())?;
+    let reader = Reader::new(Arc::clone(&settings), topic, after, bookmark.filter(|_| checkpoint.is_some()));
+    // The runtime waits for the reader's thread, so it must end however this function ends.
+    let stop_reading = stop_reading.drop_guard();
+    let (sender, batches) = mpsc::channel(MAX_WAITING_BATCHES);
+    let reading = tokio::task::spawn_blocking(move || reader.run(&sender));
+    let applier = Applier::new(&settings, metrics, sink, mapper, bookmarks, checkpoint);
+    Box::pin(applier.run(batches, &stop)).await?;
+    drop(stop_reading);
+    reading.await.map_err(|_| Error::ReaderPanicked)?
+}
+
+/// Serves and pushes the metrics until the process ends.
+async fn serve_metrics(settings: &Settings, metrics: &Arc<Metrics>) -> Result<(), Error> {
+    let (host, port) = (settings.addr.host.as_str(), settings.addr.port);
+    let listener = TcpListener::bind((if host.is_empty() { "0.0.0.0" } else { host }, port)).await;
+    let listener = listener.map_err(Error::system(format!("listen on {}", settings.addr)))?;
+    metrics.runtime.add_runtime(tokio::runtime::Handle::current());
+    let metrics = Arc::clone(metrics);
+    let gather = move || metrics.text();
+    if let Some((address, interval)) = settings.metrics_push.clone() {
+        let host = binlog_cli::hostname().map_err(Error::system("read this machine's name"))?;
+        let (instance, gather) = (format!("{host}_{port}"), gather.clone());
+        tokio::spawn(async move { binlog_cli::push_metrics(&address, &instance, interval, gather).await });
+    }
+    let router = Router::new().route("/metrics", get(move || std::future::ready(gather())));
+    tokio::spawn(axum::serve(listener, router).into_future());
+    Ok(())
+}

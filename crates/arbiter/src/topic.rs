@@ -1,0 +1,100 @@
+//! The topic: finds the place of a commit_ts in it, and waits while the brokers are down.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use binlog_kafka::{Consumer, ReadError, ReceivedMessage};
+use binlog_secondary::Chunks;
+use binlog_types::CommitTs;
+use tokio_util::sync::CancellationToken;
+
+use crate::error::Error;
+use crate::settings::Settings;
+
+/// How long a new arbiter waits for the first answer of a broker. Later, it waits without a limit.
+const START_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a search waits for one message.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// All methods block.
+pub(crate) struct Topic {
+    settings: Arc<Settings>,
+    consumer: Consumer,
+    stop: CancellationToken,
+    has_answered: bool,
+}
+
+impl Topic {
+    pub(crate) fn new(settings: Arc<Settings>, stop: CancellationToken) -> Result<Self, Error> {
+        let consumer = Consumer::new(&settings.kafka, &settings.topic)?;
+        Ok(Topic { settings, consumer, stop, has_answered: false })
+    }
+
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.stop.is_cancelled()
+    }
+
+    pub(crate) fn error(&self, source: ReadError) -> Error {
+        Error::Topic { topic: self.settings.topic.clone(), source }
+    }
+
+    pub(crate) fn receive(&self, timeout: Duration) -> Result<Option<ReceivedMessage>, ReadError> {
+        self.consumer.receive(timeout)
+    }
+
+    /// Moves to a message below `commit_ts`, as late as it can, or else to the oldest one. Returns the offsets from there
+    /// to the end of the topic.
+    ///
+    /// The commit_ts steps back where a drainer has repeated messages. But after any message, all higher ones follow. So
+    /// a binary search finds a valid place.
+    pub(crate) fn seek_before(&mut self, commit_ts: CommitTs) -> Result<Range<i64>, Error> {
+        let Range { start: mut low, end } = self.offsets()?;
+        let mut high = if commit_ts == CommitTs::ZERO { low } else { end };
+        while high - low > 1 && !self.is_stopped() {
+            let middle = low + (high - low) / 2;
+            // To begin too early costs only time.
+            match self.commit_ts_at(middle).map_err(|source| self.error(source))? {
+                Some(found) if found < commit_ts => low = middle,
+                _ => high = middle,
+            }
+        }
+        self.consumer.seek(low).map_err(|source| self.error(source))?;
+        Ok(low..end)
+    }
+
+    fn offsets(&mut self) -> Result<Range<i64>, Error> {
+        let begun = Instant::now();
+        while !self.is_stopped() {
+            match self.consumer.offsets() {
+                Err(ReadError::Unavailable(why)) if self.has_answered || begun.elapsed() < START_TIMEOUT => {
+                    tracing::warn!(why, "Kafka does not answer; trying again");
+                    std::thread::sleep(5 * POLL_INTERVAL);
+                }
+                answer => {
+                    self.has_answered = true;
+                    return answer.map_err(|source| self.error(source));
+                }
+            }
+        }
+        Ok(0..0)
+    }
+
+    /// `None`: the message does not come, or is no binlog.
+    fn commit_ts_at(&self, offset: i64) -> Result<Option<CommitTs>, ReadError> {
+        self.consumer.seek(offset)?;
+        let begun = Instant::now();
+        while !self.is_stopped() && begun.elapsed() < PROBE_TIMEOUT {
+            match self.consumer.receive(POLL_INTERVAL) {
+                Ok(None) => {}
+                Ok(Some(message)) => {
+                    return Ok(Chunks::new(message.bytes.into()).ok().map(|found| found.commit_ts()));
+                }
+                Err(ReadError::OutOfRange) => break,
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(None)
+    }
+}
