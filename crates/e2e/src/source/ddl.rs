@@ -8,7 +8,7 @@ use rand::seq::IndexedRandom as _;
 
 use super::tables::{LiveTable, added_column, random_index, random_table};
 use super::values::another_type;
-use super::{Job, Source};
+use super::{Job, Source, sql_text};
 
 /// Maximum number of tables.
 const MAX_TABLES: usize = 10;
@@ -81,10 +81,10 @@ impl Source {
         let (id, name, version) = (TableId(self.id()), self.name("t"), self.next_version());
         let mut live = LiveTable::new(&database.name, random_table(&mut self.rng, id, &name, version));
         let ids = [self.id(), self.id(), self.id()];
-        if self.rng.random_bool(0.7) {
+        if self.rng.random_bool(0.7) && !self.has_real_ddl_texts {
             live.add_partitions(ids);
         }
-        let query = format!("CREATE TABLE `{}`.`{name}` (…);", database.name);
+        let query = sql_text::create_table(&database.name, &live.table);
         self.run_on(&database, job_type::CREATE_TABLE, &live.table, id, query).await?;
         self.tables.push(live);
         Ok(())
@@ -223,10 +223,11 @@ impl Source {
             }
         }
         let version = self.next_version();
-        self.alter(at, job_type::DROP_INDEX, "ALTER TABLE … DROP INDEX", |live| {
-            live.set_definition(live.table.clone(), version);
-        })
-        .await
+        let Some(live) = self.tables.get_mut(at) else { return Ok(()) };
+        live.set_definition(live.table.clone(), version);
+        let table = live.table.clone();
+        let query = format!("ALTER TABLE `{}`.`{}` DROP INDEX `{}`;", database.name, table.name, index.name);
+        self.run_on(&database, job_type::DROP_INDEX, &table, table.id, query).await
     }
 
     async fn widen(&mut self, at: usize) -> anyhow::Result<()> {
@@ -261,6 +262,7 @@ impl Source {
         live.last_column += 1;
         let new = Column { id: live.last_column, ty, ..old.clone() };
         let offset = *[0, 28_800, -12_600].choose(&mut self.rng).unwrap_or(&0);
+        let offset = if self.has_real_ddl_texts { 0 } else { offset };
         let zone = Zone::of_location("UTC", offset);
         let mut changed = Vec::with_capacity(live.rows.len());
         for (handle, row) in &live.rows {
@@ -380,10 +382,13 @@ impl Source {
     ) -> anyhow::Result<()> {
         let Some(database) = self.database_of(at) else { return Ok(()) };
         let Some(live) = self.tables.get_mut(at) else { return Ok(()) };
-        let id = live.table.id;
+        let (id, before) = (live.table.id, live.table.clone());
         change(live);
         let table = live.table.clone();
-        let query = format!("{query} `{}`.`{}`;", database.name, table.name);
+        let query = match self.has_real_ddl_texts {
+            true => sql_text::change_table(&database.name, &before, &table),
+            false => format!("{query} `{}`.`{}`;", database.name, table.name),
+        };
         let (database, table) = (&database, Some(&table));
         self.run(Job {
             kind,

@@ -28,7 +28,7 @@ impl Source {
         let table = build(id, version);
         let table = Table { json: table_json(&table).into(), ..table };
         let database = self.databases[0].clone();
-        let query = format!("CREATE TABLE `{}`.`{}` (…);", database.name, table.name);
+        let query = super::sql_text::create_table(&database.name, &table);
         self.run_on(&database, job_type::CREATE_TABLE, &table, id, query).await?;
         self.tables.push(LiveTable::new(&database.name, table));
         Ok(())

@@ -7,6 +7,7 @@
 //!   ├─ values          random values for each type
 //!   ├─ changes         random row changes
 //!   ├─ ddl             random schema changes
+//!   ├─ sql_text        their real texts
 //!   ├─ manual          tables and rows that a test chooses
 //!   └─ binlog_writer   sends schema objects and binlogs to the pumps
 //! ```
@@ -15,6 +16,7 @@ mod binlog_writer;
 mod changes;
 mod ddl;
 mod manual;
+mod sql_text;
 mod tables;
 mod values;
 
@@ -48,6 +50,7 @@ pub struct Source {
     /// Number of committed transactions.
     transactions: u64,
     ddls: u64,
+    has_real_ddl_texts: bool,
 }
 
 /// A DDL job.
@@ -84,7 +87,14 @@ impl Source {
             last_commit: 0,
             transactions: 0,
             ddls: 0,
+            has_real_ddl_texts: false,
         })
+    }
+
+    /// Gives each DDL a text that a server can run. Leaves out what a text does not tell: the time zone of the session,
+    /// and the rows of partitions.
+    pub fn with_real_ddl_texts(self) -> Self {
+        Source { has_real_ddl_texts: true, ..self }
     }
 
     /// Connects again, to the pumps that are not offline.

@@ -65,7 +65,7 @@ pub(crate) fn seed() -> u64 {
     seed
 }
 
-fn duration() -> Duration {
+pub(crate) fn duration() -> Duration {
     let seconds = std::env::var("BINLOG_CHAOS_SECONDS").ok().and_then(|s| s.parse().ok()).unwrap_or(10);
     Duration::from_secs(seconds)
 }

@@ -4,6 +4,7 @@
 #![expect(clippy::print_stdout, reason = "seeds are shown when a test fails")]
 
 mod action_log;
+mod arbiter;
 mod backup;
 mod binlog_files;
 mod captures;
