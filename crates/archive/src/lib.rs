@@ -65,8 +65,8 @@ pub mod framing {
 
 /// How the Go version writes columns, values and DDL, in all its formats.
 pub mod conventions {
-    pub use crate::ddl_query::{DdlText, ddl_query, ddl_text};
     pub use crate::column::{column_of_type, typed_value};
+    pub use crate::ddl_query::{DdlText, ddl_query, ddl_text};
     pub use crate::encode::in_zone;
     pub use crate::statement::unquoted_text;
 }
