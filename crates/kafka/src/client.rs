@@ -1,12 +1,18 @@
 //! Turns the settings into a client of librdkafka, and passes its log on.
 
+use std::time::Duration;
+
 use parking_lot::Mutex;
 use rdkafka::config::{FromClientConfigAndContext, RDKafkaLogLevel};
 use rdkafka::consumer::ConsumerContext;
 use rdkafka::error::KafkaError;
 use rdkafka::{ClientConfig, ClientContext};
+use tokio::time::Instant;
 
 use crate::{ClientSettings, Error};
+
+/// librdkafka reports each attempt to connect, dozens in a second.
+const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 impl ClientSettings {
     /// Creates a producer, a consumer or an admin client. It connects later, in the background.
@@ -82,6 +88,7 @@ fn setting_error(error: KafkaError) -> Error {
 #[derive(Debug, Default)]
 pub struct Context {
     last_failure: Mutex<Option<String>>,
+    warned_at: Mutex<Option<Instant>>,
 }
 
 impl Context {
@@ -107,8 +114,11 @@ impl ClientContext for Context {
     fn error(&self, error: KafkaError, reason: &str) {
         // This one follows each failure, and says less.
         if error.rdkafka_error_code() != Some(rdkafka::types::RDKafkaErrorCode::AllBrokersDown) {
-            tracing::warn!(reason, "a request to Kafka has failed");
             *self.last_failure.lock() = Some(reason.to_owned());
+            if self.warned_at.lock().is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+                *self.warned_at.lock() = Some(Instant::now());
+                tracing::warn!(reason, "a request to Kafka has failed");
+            }
         }
     }
 }
