@@ -9,7 +9,7 @@ pub(crate) const REDACTED: &str = "******";
 /// Whether this key holds a secret. Keys ending in `file` hold only a path.
 pub(crate) fn is_secret(key: &str) -> bool {
     let key = key.to_ascii_lowercase();
-    !key.ends_with("file") && ["password", "secret", "token"].iter().any(|word| key.contains(word))
+    !key.ends_with("file") && ["password", "secret", "token", "key.pem"].iter().any(|word| key.contains(word))
 }
 
 /// Hides the password in `scheme://user:password@host`, and the options of a URL if one of them is a secret.
