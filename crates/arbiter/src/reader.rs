@@ -46,8 +46,8 @@ pub(crate) struct Reader {
     repeats: Repeats,
     decoder: Decoder,
     batch: Batch,
-    /// All messages before this offset are applied or on their way.
-    known_offset: i64,
+    /// All messages before this offset are applied or on their way. `None`: only the checkpoint is known.
+    known_offset: Option<i64>,
     /// The end of the topic at the last search.
     end_offset: i64,
     /// Whether the topic has lost messages that the next one may not follow.
@@ -61,15 +61,17 @@ impl Reader {
         checkpoint: CommitTs,
         bookmark: Option<Bookmark>,
     ) -> Self {
+        let known_offset = match bookmark {
+            Some(bookmark) => Some(bookmark.offset).filter(|_| bookmark.commit_ts <= checkpoint),
+            None => Some(0).filter(|_| checkpoint == settings.initial_commit_ts),
+        };
         Reader {
             decoder: Decoder::new(settings.zone.clone()),
             settings,
             topic,
             repeats: Repeats::new(checkpoint, bookmark),
             batch: Batch::default(),
-            known_offset: bookmark
-                .filter(|bookmark| bookmark.commit_ts <= checkpoint)
-                .map_or(0, |bookmark| bookmark.offset),
+            known_offset,
             end_offset: 0,
             may_have_gap: false,
         }
@@ -100,10 +102,10 @@ impl Reader {
     }
 
     fn seek(&mut self) -> Result<(), Error> {
-        let offsets = self.topic.seek_before(self.repeats.highest())?;
+        let offsets = self.topic.seek_before(self.repeats.highest(), self.known_offset)?;
         tracing::info!(offset = offsets.start, end = offsets.end, "reading the topic");
         // Above the known offset, Kafka has deleted messages. Below it, the topic may be a new one of the same name.
-        (self.may_have_gap, self.end_offset) = (offsets.start != self.known_offset, offsets.end);
+        (self.may_have_gap, self.end_offset) = (Some(offsets.start) != self.known_offset, offsets.end);
         if self.may_have_gap && offsets.is_empty() && !self.topic.is_stopped() {
             tracing::warn!(
                 "the topic is empty, and may have lost messages; the next message shows the end of the gap"
@@ -115,13 +117,14 @@ impl Reader {
     fn add(&mut self, message: ReceivedMessage, batches: &mpsc::Sender<Batch>) -> Result<(), Error> {
         let (offset, bytes) = (message.offset, Bytes::from(message.bytes));
         let undecodable = |why| Error::Undecodable { offset, why };
-        if self.settings.skipped_offsets.contains(&offset.unsigned_abs()) {
+        // In another topic, this offset may have a good message.
+        if self.settings.skipped_offsets.contains(&offset.unsigned_abs()) && !self.can_decode(bytes.clone()) {
             tracing::warn!(offset, "skipped as the operator ordered");
             return Ok(());
         }
         let mut chunks = match Chunks::new(bytes.clone()) {
             // An earlier run has skipped it.
-            Err(_) if offset < self.known_offset => return Ok(()),
+            Err(_) if Some(offset) < self.known_offset => return Ok(()),
             chunks => chunks.map_err(undecodable)?,
         };
         let commit_ts = chunks.commit_ts();
@@ -153,7 +156,7 @@ impl Reader {
             }
         }
         if self.repeats.has_reached_checkpoint() {
-            (self.batch.end, self.known_offset) = (Some(end), end.offset);
+            (self.batch.end, self.known_offset) = (Some(end), Some(end.offset));
         }
         self.batch.has_caught_up = end.offset >= self.end_offset;
         self.batch.bytes += bytes.len();
@@ -161,6 +164,16 @@ impl Reader {
             self.send(batches);
         }
         Ok(())
+    }
+
+    fn can_decode(&mut self, bytes: Bytes) -> bool {
+        let Ok(mut chunks) = Chunks::new(bytes) else { return false };
+        while chunks.decode_next(&mut self.decoder, BATCH_BYTES).is_ok() {
+            if !chunks.has_more() {
+                return true;
+            }
+        }
+        false
     }
 
     fn check_gap(&self, gap: Range) -> Result<(), Error> {

@@ -48,10 +48,16 @@ impl Topic {
     /// to the end of the topic.
     ///
     /// The commit_ts steps back where a drainer has repeated messages. But after any message, all higher ones follow. So
-    /// a binary search finds a valid place.
-    pub(crate) fn seek_before(&mut self, commit_ts: CommitTs) -> Result<Range<i64>, Error> {
+    /// a binary search finds a valid place. It is before `known_offset`, so that the reader sees what was applied before
+    /// it sees a repeat of that.
+    pub(crate) fn seek_before(
+        &mut self,
+        commit_ts: CommitTs,
+        known_offset: Option<i64>,
+    ) -> Result<Range<i64>, Error> {
         let Range { start: mut low, end } = self.offsets()?;
         let mut high = if commit_ts == CommitTs::ZERO { low } else { end };
+        high = known_offset.filter(|offset| *offset > 0).map_or(high, |offset| high.min(offset));
         while high - low > 1 && !self.is_stopped() {
             let middle = low + (high - low) / 2;
             // To begin too early costs only time.

@@ -41,7 +41,15 @@ impl TableMapper {
                 let why = "a crash has interrupted it, and a second run would undo it; run it yourself if it has not taken effect";
                 return Err(Error::DdlFailed { commit_ts, statement: ddl.query, why: why.to_owned() });
             }
-            None => self.run_ddl(&ddl, in_doubt).await?,
+            None => {
+                let result = self.run_ddl(&ddl, in_doubt).await;
+                if result.is_err() && !in_doubt && !exchanges_partition(&statement) {
+                    // Otherwise the next run sees a crash, and may take the same error for a sign that the DDL has run.
+                    let _ =
+                        sink.save_checkpoint(Checkpoint { consistent: true, ..checkpoint(position) }).await;
+                }
+                result?;
+            }
         }
         sink.reread_tables();
         sink.save_checkpoint(checkpoint(commit_ts)).await.map_err(sink_error)

@@ -81,11 +81,6 @@ impl TableMapper {
         Ok(())
     }
 
-    fn forget_tables(&mut self) {
-        self.destination_tables.clear();
-        self.mappings.clear();
-    }
-
     /// Gives the rows the columns and keys that their tables have in the destination now.
     pub async fn map_transaction(&mut self, mut txn: Transaction) -> Result<Transaction, Error> {
         // The sink identifies a record by commit_ts and start_ts, but the files have no start_ts. So number the records with the same commit_ts.
