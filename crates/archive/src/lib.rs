@@ -18,7 +18,6 @@
 //! - [`TableDetails`] and [`DdlDetails`] are what our drainer adds to the records.
 //! - [`Statement`] and [`StatementEffect`] infer from a DDL's text what it does.
 //! - [`TextSchema`] derives table definitions from these texts.
-//! - [`Definitions`] makes the definitions of tables from such texts.
 //! - [`framing`] and [`conventions`] are the parts that the relay log uses, too.
 //! - [`rename_databases`] changes database names in a DDL.
 
@@ -29,7 +28,6 @@ mod column;
 mod databases;
 mod ddl_query;
 mod decode;
-mod definitions;
 mod directory;
 mod effect;
 mod encode;
@@ -74,7 +72,6 @@ pub mod conventions {
 pub use bucket_writer::{BucketWriter, UploadOptions};
 pub use databases::rename_databases;
 pub use decode::{Decoder, has_definition};
-pub use definitions::Definitions;
 pub use directory::{Archive, FileInfo};
 pub use effect::StatementEffect;
 pub use error::{CorruptRecord, Error};

@@ -9,7 +9,7 @@ use binlog_catalog::sql::{Token, tokens};
 use binlog_catalog::{
     ChangeKind, Column, Database, Ddl, Row, RowChange, SchemaChange, Table, TableKind, TableRef,
 };
-use binlog_types::TableId;
+use binlog_types::{CommitTs, TableId};
 
 use crate::column::{fit, is_virtual};
 use crate::statement::Parser;
@@ -19,7 +19,7 @@ use crate::{Name, Statement, StatementEffect, Subject, has_definition};
 /// Derived tables, columns and indexes get ids above this one. TiDB's own ids are below it.
 const FIRST_ID: i64 = 1 << 48;
 
-/// The tables that the DDLs of binlog files have created so far. Give it all DDLs from the start of the files, in order.
+/// The tables that the DDLs of binlog files or of a topic have created so far. Give it all DDLs from the start, in order.
 #[derive(Debug)]
 pub struct TextSchema {
     /// An error says why the definition is not known.
@@ -54,18 +54,31 @@ impl TextSchema {
             self.follow(&ddl.changes);
             return Ok(());
         }
-        let statement = Statement::parse(&ddl.query);
+        ddl.changes = self.apply_text(&ddl.query, ddl.commit_ts)?;
+        Ok(())
+    }
+
+    /// Applies the text of the DDL at `commit_ts`, and returns its schema changes.
+    ///
+    /// # Errors
+    /// As [`TextSchema::complete_ddl`].
+    pub fn apply_text(&mut self, query: &str, commit_ts: CommitTs) -> Result<Vec<SchemaChange>, String> {
+        let statement = Statement::parse(query);
         let effects = statement.effects();
         if effects.iter().any(|effect| matches!(effect, StatementEffect::ChangePartitions(_))) {
-            return Err("the files do not tell which rows the partition has".to_owned());
+            return Err("no binlog tells which rows the partition has".to_owned());
         }
         let changes = self.apply(&statement, &effects);
         if let (Err(why), Subject::Tables(names)) = (&changes, &statement.subject) {
-            let why = format!("of the DDL at commit_ts {}: {why}", ddl.commit_ts);
+            let why = format!("of the DDL at commit_ts {commit_ts}: {why}");
             self.tables.extend(names.iter().map(|name| (key(name), Err(why.clone()))));
         }
-        ddl.changes = changes?;
-        Ok(())
+        changes
+    }
+
+    /// The current definition of a table, if it is known.
+    pub fn table(&self, database: &str, table: &str) -> Option<&TableRef> {
+        Some(&self.known(&(Some(database.to_owned()), table.to_owned())).ok()?.table)
     }
 
     /// Gives a row the whole definition of its table, if it has only its own columns.
@@ -260,7 +273,7 @@ impl TextSchema {
             Some(Err(why)) => {
                 Err(format!("the definition of {database}.{table} is not known, because {why}"))
             }
-            None => Err(format!("the files do not have the CREATE TABLE of {database}.{table}")),
+            None => Err(format!("the binlogs do not have the CREATE TABLE of {database}.{table}")),
         }
     }
 

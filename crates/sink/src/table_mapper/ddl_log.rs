@@ -2,7 +2,7 @@
 //!
 //! The file has the texts of all DDLs. Each start makes the definitions from them again.
 
-use binlog_archive::{Definitions, Statement};
+use binlog_archive::TextSchema;
 use binlog_catalog::{Ddl, SchemaChange};
 use binlog_types::{ClusterId, CommitTs};
 
@@ -11,7 +11,7 @@ use crate::{Session, SinkOptions};
 
 #[derive(Debug)]
 pub(super) struct DdlLog {
-    pub(super) definitions: Definitions,
+    pub(super) definitions: TextSchema,
     /// Quoted.
     table: String,
     cluster: ClusterId,
@@ -33,9 +33,9 @@ impl DdlLog {
         );
         session.execute(&sql).await.map_err(sink_error)?;
         let sql = format!("SELECT query FROM {table} WHERE clusterID = '{cluster}' ORDER BY commit_ts");
-        let mut definitions = Definitions::default();
+        let mut definitions = TextSchema::default();
         for query in session.fetch_texts(&sql).await.map_err(sink_error)?.into_iter().flatten().flatten() {
-            if let Err(why) = definitions.apply(&Statement::parse(&query)) {
+            if let Err(why) = definitions.apply_text(&query, checkpoint) {
                 return Err(Error::DdlFailed { commit_ts: checkpoint, statement: query, why });
             }
         }
@@ -45,7 +45,7 @@ impl DdlLog {
     /// Saves a DDL, and returns its changes.
     pub(super) async fn add(&mut self, session: &mut Session, ddl: &Ddl) -> Result<Vec<SchemaChange>, Error> {
         let commit_ts = ddl.commit_ts;
-        let changes = self.definitions.apply(&Statement::parse(&ddl.query));
+        let changes = self.definitions.apply_text(&ddl.query, commit_ts);
         let changes =
             changes.map_err(|why| Error::DdlFailed { commit_ts, statement: ddl.query.clone(), why })?;
         let query = session.text_literal(&ddl.query);
