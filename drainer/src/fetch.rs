@@ -28,7 +28,11 @@ pub(crate) async fn run(
         // Check `stop` first. It also ends the pump discovery task, and `fetch` would report that as a failure.
         biased;
         () = stop.cancelled() => Ok(()),
-        result = fetch(&context, checkpoint, &mut new_members, start_sender, &batches) => result,
+        result = fetch(&context, checkpoint, &mut new_members, start_sender, &batches) => match result {
+            // The stop can also come while `fetch` runs.
+            Err(Error::TaskPanicked(_)) if stop.is_cancelled() => Ok(()),
+            result => result,
+        },
     }
 }
 
