@@ -82,8 +82,8 @@ impl BucketUrl {
         let expected = match name {
             _ if value.is_empty() => Some("a value"),
             "endpoint" if value.contains('@') => return Err(self.invalid(NO_SECRETS)),
-            "endpoint" if !is_http_url(value) => Some("https://HOST[:PORT] or http://HOST[:PORT]"),
-            "region" if !is_host_name(value) => Some("a name such as eu-west-1"),
+            "endpoint" if !is_http_url(value) => Some(ENDPOINT_FORM),
+            "region" if !is_host_name(value) => Some(REGION_FORM),
             "force-path-style" if !["true", "false"].contains(&value) => Some("true or false"),
             "sse" if !["AES256", "aws:kms"].contains(&value) => Some("AES256 or aws:kms"),
             _ => None,
@@ -98,13 +98,18 @@ impl BucketUrl {
 
 const NO_SECRETS: &str = "credentials in a URL would appear in logs and process lists. Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use the option credentials-file";
 
-fn is_host_name(text: &str) -> bool {
+pub(crate) const ENDPOINT_FORM: &str = "https://HOST[:PORT] or http://HOST[:PORT]";
+pub(crate) const REGION_FORM: &str = "a name such as eu-west-1";
+
+pub(crate) fn is_host_name(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
 }
 
-fn is_http_url(text: &str) -> bool {
+pub(crate) fn is_http_url(text: &str) -> bool {
     let is_plain = text.chars().all(|c| c.is_ascii_alphanumeric() || "-._:/[]".contains(c));
-    is_plain && url::Url::parse(text).is_ok_and(|url| ["http", "https"].contains(&url.scheme()))
+    is_plain
+        && is_url(text)
+        && url::Url::parse(text).is_ok_and(|url| ["http", "https"].contains(&url.scheme()))
 }
 
 impl FromStr for BucketUrl {

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::aws::AmazonS3ConfigKey;
 use object_store::{BackoffConfig, ClientConfigKey, ObjectStore, RetryConfig};
 
-use crate::{BucketUrl, Error, credentials};
+use crate::error::root_cause;
+use crate::{BucketUrl, Error, credentials, environment};
 
 /// The longest time for one request. A request carries a few megabytes.
 const REQUEST_TIMEOUT: &str = "60s";
@@ -19,7 +20,8 @@ pub(crate) fn connect(url: &BucketUrl) -> Result<Arc<dyn ObjectStore>, Error> {
         max_backoff: Duration::from_secs(1),
         base: 2.0,
     };
-    let mut builder = AmazonS3Builder::from_env()
+    let mut builder = environment::builder(std::env::vars_os())
+        .map_err(|problem| url.invalid(problem))?
         .with_bucket_name(&url.bucket)
         .with_retry(RetryConfig { backoff, max_retries: 6, retry_timeout: Duration::from_secs(5) })
         .with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), REQUEST_TIMEOUT)
@@ -45,5 +47,5 @@ pub(crate) fn connect(url: &BucketUrl) -> Result<Arc<dyn ObjectStore>, Error> {
             builder = builder.with_config(AmazonS3ConfigKey::S3Endpoint, endpoint);
         }
     }
-    Ok(Arc::new(builder.build().map_err(|error| url.invalid(error.to_string()))?))
+    Ok(Arc::new(builder.build().map_err(|error| url.invalid(root_cause(&error)))?))
 }

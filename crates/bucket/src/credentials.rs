@@ -8,12 +8,13 @@ use std::sync::Arc;
 use object_store::StaticCredentialProvider;
 use object_store::aws::{AmazonS3Builder, AwsCredential};
 
+use crate::environment::fits_header;
 use crate::{BucketUrl, Error};
 
 /// Gives the builder the keys of a profile. Credentials in the environment come first, unless the URL names a profile or a file.
 pub(crate) fn add_profile(builder: AmazonS3Builder, url: &BucketUrl) -> Result<AmazonS3Builder, Error> {
     let is_named = url.option("profile").or(url.option("credentials-file")).is_some();
-    let is_set = |name: &&str| env::var_os(name).is_some();
+    let is_set = |name: &&str| env::var(name).is_ok_and(|value| !value.trim().is_empty());
     if !is_named && ["AWS_ACCESS_KEY_ID", "AWS_WEB_IDENTITY_TOKEN_FILE"].iter().any(is_set) {
         return Ok(builder);
     }
@@ -31,6 +32,11 @@ pub(crate) fn add_profile(builder: AmazonS3Builder, url: &BucketUrl) -> Result<A
             parse_profile(&text, &profile).ok_or_else(missing)
         });
     match found {
+        Ok(keys) if !fits_header(&keys.key_id) || !keys.token.as_deref().is_none_or(fits_header) => Err(url
+            .invalid(format!(
+                "the keys of the profile {profile} in {} have characters that no key has",
+                path.display()
+            ))),
         Ok(keys) => Ok(builder.with_credentials(Arc::new(StaticCredentialProvider::new(keys)))),
         Err(problem) if is_required => Err(url.invalid(problem)),
         Err(_) => Ok(builder),

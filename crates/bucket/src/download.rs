@@ -19,7 +19,7 @@ pub(crate) struct Download {
     offset: u64,
     bytes: Bytes,
     /// The range that follows `bytes`.
-    next: Option<Request<Result<Bytes, Error>>>,
+    next: Option<Request<Bytes>>,
 }
 
 impl Download {
@@ -67,7 +67,7 @@ impl Download {
         Ok(out)
     }
 
-    fn request(&self, offset: u64, len: u64) -> Request<Result<Bytes, Error>> {
+    fn request(&self, offset: u64, len: u64) -> Request<Bytes> {
         let (object, e_tag, end) = (self.object.clone(), self.e_tag.clone(), self.size.min(offset + len));
         Request::start(async move {
             let (bytes, meta) = object.get(Some(offset..end)).await?;

@@ -72,7 +72,7 @@ pub enum Error {
         /// What is wrong.
         problem: &'static str,
     },
-    /// A local file failed.
+    /// A local file or the client itself failed.
     #[error("{0}")]
     Local(String),
 }
@@ -122,7 +122,7 @@ const METADATA_TOKEN_PATH: &str = "/latest/api/token";
 /// Errors that S3 reports as mistakes of the client, although a new attempt helps.
 const TRANSIENT_CODES: [&str; 4] = ["RequestTimeout", "IncompleteBody", "NoSuchUpload", "ExpiredToken"];
 
-fn root_cause(mut error: &dyn std::error::Error) -> String {
+pub(crate) fn root_cause(mut error: &dyn std::error::Error) -> String {
     while let Some(source) = error.source() {
         error = source;
     }

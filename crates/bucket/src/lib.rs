@@ -17,6 +17,8 @@ mod client;
 #[cfg(feature = "s3")]
 mod credentials;
 mod download;
+#[cfg(feature = "s3")]
+mod environment;
 mod error;
 mod location;
 mod lock;

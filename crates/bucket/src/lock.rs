@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use object_store::{PutMode, UpdateVersion};
 use parking_lot::Mutex;
-use tokio::task::JoinHandle;
+use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::Error;
 use crate::object::ObjectHandle;
-use crate::request::{self, RUNTIME};
+use crate::request;
 
 pub(crate) const LOCK_NAME: &str = ".lock";
 const RENEW_INTERVAL: Duration = Duration::from_secs(4);
@@ -29,7 +29,7 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub struct WriterLock {
     holder: Arc<Holder>,
-    renewals: JoinHandle<()>,
+    renewals: AbortHandle,
 }
 
 #[derive(Debug)]
@@ -65,7 +65,7 @@ impl WriterLock {
         let holder = Arc::new(Holder { object, url, owner, token, state });
         let taking = Arc::clone(&holder);
         let version = request::run(async move { taking.take().await })?;
-        Ok(WriterLock { renewals: RUNTIME.spawn(Arc::clone(&holder).renew(version)), holder })
+        Ok(WriterLock { renewals: request::spawn(Arc::clone(&holder).renew(version))?, holder })
     }
 
     /// Checks that this program still is the only writer. Call it before each upload.
@@ -89,7 +89,10 @@ impl Drop for WriterLock {
         if self.check().is_ok() {
             let holder = Arc::clone(&self.holder);
             // If this fails, the next owner has to wait.
-            let _ = request::run(async move { timeout(RELEASE_TIMEOUT, holder.release()).await });
+            let _ =
+                request::run(
+                    async move { timeout(RELEASE_TIMEOUT, holder.release()).await.unwrap_or(Ok(())) },
+                );
         }
     }
 }

@@ -1,43 +1,64 @@
 //! Runs requests on a runtime of their own, so that any thread can wait for them.
 
+use std::io;
 use std::sync::{LazyLock, mpsc};
 
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::AbortHandle;
 
-pub(crate) static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| {
-    let runtime = Builder::new_multi_thread().worker_threads(2).thread_name("bucket").enable_all().build();
-    runtime.expect("the system can start two threads")
+use crate::Error;
+
+static RUNTIME: LazyLock<io::Result<Runtime>> = LazyLock::new(|| {
+    Builder::new_multi_thread().worker_threads(2).thread_name("bucket").enable_all().build()
 });
+
+/// Starts a task that nobody waits for.
+pub(crate) fn spawn(future: impl Future<Output = ()> + Send + 'static) -> Result<AbortHandle, Error> {
+    match &*RUNTIME {
+        Ok(runtime) => Ok(runtime.spawn(future).abort_handle()),
+        Err(error) => Err(Error::Local(format!("cannot start the S3 client: {error}"))),
+    }
+}
 
 /// A request that is under way. Dropping it cancels the request.
 #[derive(Debug)]
 pub(crate) struct Request<T> {
-    result: mpsc::Receiver<T>,
-    task: AbortHandle,
+    result: mpsc::Receiver<Result<T, Error>>,
+    task: Result<AbortHandle, Error>,
 }
 
 impl<T: Send + 'static> Request<T> {
-    pub(crate) fn start(future: impl Future<Output = T> + Send + 'static) -> Self {
+    pub(crate) fn start(future: impl Future<Output = Result<T, Error>> + Send + 'static) -> Self {
         let (sender, result) = mpsc::sync_channel(1);
-        let task = RUNTIME.spawn(async move {
+        let task = spawn(async move {
             let _ = sender.send(future.await);
         });
-        Request { result, task: task.abort_handle() }
+        Request { result, task }
     }
 
-    pub(crate) fn wait(self) -> T {
-        self.result.recv().expect("a request does not panic")
+    pub(crate) fn wait(self) -> Result<T, Error> {
+        self.task.as_ref().map_err(Error::clone)?;
+        // `object_store` panics if it cannot put a setting into a request.
+        let failed = || {
+            Error::Local(
+                "the S3 client cannot make a request. Check the URL and the AWS_… variables".to_owned(),
+            )
+        };
+        self.result.recv().map_err(|_| failed())?
     }
 }
 
 impl<T> Drop for Request<T> {
     fn drop(&mut self) {
-        self.task.abort();
+        if let Ok(task) = &self.task {
+            task.abort();
+        }
     }
 }
 
 /// Runs a request, and waits for its result.
-pub(crate) fn run<T: Send + 'static>(future: impl Future<Output = T> + Send + 'static) -> T {
+pub(crate) fn run<T: Send + 'static>(
+    future: impl Future<Output = Result<T, Error>> + Send + 'static,
+) -> Result<T, Error> {
     Request::start(future).wait()
 }

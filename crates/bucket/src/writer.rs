@@ -6,12 +6,13 @@ use std::mem;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::TryFutureExt as _;
 use object_store::{MultipartUpload, ObjectStoreExt as _, PutMode};
 use ring::digest::{Context, SHA256};
 
 use crate::cipher::{Cipher, FileKey, PIECE_LEN};
 use crate::object::ObjectHandle;
-use crate::request::{self, RUNTIME, Request};
+use crate::request::{self, Request};
 use crate::{Error, ObjectReader};
 
 /// The size of the first parts. S3 allows 10 000 parts, so the size doubles after each 1000.
@@ -29,7 +30,7 @@ pub struct ObjectWriter {
     buffer: Vec<u8>,
     /// `None` while the object fits into one request.
     upload: Option<Box<dyn MultipartUpload>>,
-    parts_under_way: VecDeque<Request<object_store::Result<()>>>,
+    parts_under_way: VecDeque<Request<()>>,
     part_count: usize,
     /// The first error. It leaves a hole, so the object must not be finished.
     failure: Option<Error>,
@@ -104,7 +105,7 @@ impl ObjectWriter {
             return Ok(false);
         }
         let Some(mut upload) = self.upload.take() else { return Ok(false) };
-        let (result, upload) = request::run(async move { (upload.complete().await, upload) });
+        let (result, upload) = request::run(async move { Ok((upload.complete().await, upload)) })?;
         self.upload = result.is_err().then_some(upload);
         result.map(|_| true).map_err(self.object.error("write"))
     }
@@ -124,19 +125,21 @@ impl ObjectWriter {
             Some(upload) => upload,
             none => {
                 let object = self.object.clone();
-                let upload = request::run(async move { object.store.put_multipart(&object.path).await });
-                none.insert(upload.map_err(self.object.error("write"))?)
+                let upload = request::run(async move {
+                    object.store.put_multipart(&object.path).await.map_err(object.error("write"))
+                });
+                none.insert(upload?)
             }
         };
         let part = upload.put_part(mem::take(&mut self.buffer).into());
-        self.parts_under_way.push_back(Request::start(part));
+        self.parts_under_way.push_back(Request::start(part.map_err(self.object.error("write"))));
         self.part_count += 1;
         Ok(())
     }
 
     fn wait_for_parts(&mut self, remaining: usize) -> Result<(), Error> {
         let count = self.parts_under_way.len().saturating_sub(remaining);
-        self.parts_under_way.drain(..count).try_for_each(Request::wait).map_err(self.object.error("write"))
+        self.parts_under_way.drain(..count).try_for_each(Request::wait)
     }
 }
 
@@ -173,7 +176,7 @@ impl Drop for ObjectWriter {
     /// Asks the store to delete the parts of an unfinished object.
     fn drop(&mut self) {
         if let Some(mut upload) = self.upload.take() {
-            RUNTIME.spawn(async move { upload.abort().await });
+            let _ = request::spawn(async move { drop(upload.abort().await) });
         }
     }
 }

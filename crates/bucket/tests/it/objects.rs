@@ -81,3 +81,15 @@ fn errors_say_whether_to_try_again() {
     let wrong = open(&format!("{}&profile=wrong", server.url("x"))).list().unwrap_err();
     assert!(matches!(wrong, Error::Denied { .. }), "{wrong}");
 }
+
+#[test]
+fn settings_that_fit_no_request_are_errors() {
+    let server = S3Server::start();
+    let keys = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&keys, "[default]\naws_access_key_id = a\u{7}b\naws_secret_access_key = c\n").unwrap();
+    let url = format!("{}&credentials-file={}", server.url("x"), keys.path().display());
+    assert!(matches!(binlog_bucket::Bucket::open(&url.parse().unwrap()), Err(Error::Url { .. })));
+    // The bucket's name cannot be put before this host.
+    let url = format!("{}&endpoint=http://[::1]:9&force-path-style=false", server.url("x"));
+    assert!(!open(&url).list().unwrap_err().is_transient());
+}
