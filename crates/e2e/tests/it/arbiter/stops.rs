@@ -145,3 +145,29 @@ fn a_unique_key_that_the_source_drops_replaces_no_row() {
     server.apply(&topic, 80, &["-down.extra-unique-keys=relax"]);
     assert_eq!(values(&server, "t"), "2,2");
 }
+
+#[test]
+fn a_restart_passes_neither_a_refused_ddl_nor_a_good_message() {
+    let (broker, server) = (KafkaBroker::shared().unwrap(), server());
+    let topic = Topic::new(&broker, "refused");
+    topic.send(&[insert(10, 1), ddl(20, "ALTER TABLE missing ADD w INT"), insert(30, 3)]);
+    // After a crash, this error could mean that the DDL has already run.
+    for _ in 0..2 {
+        server.fails(&topic, &[], 2, "ALTER TABLE missing");
+    }
+    server.apply(&topic, 30, &["-up.skip-commit-ts=20", "-up.skip-offset=2"]);
+    assert_eq!(values(&server, "t"), "1,3");
+}
+
+#[test]
+fn a_new_topic_that_begins_after_the_checkpoint_of_the_original_is_a_gap() {
+    let (broker, server) = (KafkaBroker::shared().unwrap(), server());
+    let topic = Topic::new(&broker, "recreated");
+    server.sql(
+        "CREATE DATABASE tidb_binlog; \
+         CREATE TABLE tidb_binlog.arbiter_checkpoint(topic_name VARCHAR(255) PRIMARY KEY, ts BIGINT NOT NULL, status INT NOT NULL); \
+         INSERT INTO tidb_binlog.arbiter_checkpoint VALUES('recreated', 20, 0)",
+    );
+    topic.send(&[insert(50, 5)]);
+    server.fails(&topic, &[], 2, "-up.accept-gap 20-49");
+}
