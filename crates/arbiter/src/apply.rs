@@ -164,7 +164,7 @@ impl<'a> Applier<'a> {
                 let (table, key) = (format!("{}.{}", source.schema, source.table.name), index.name.clone());
                 let is_server = matches!(self.settings.destination, Destination::MySql(_));
                 if is_server && (was_listed || policy == ExtraUniqueKeys::Relax) {
-                    tracing::warn!(table, key, %commit_ts, "the source does not enforce this unique key; the destination stops to do so, too");
+                    tracing::warn!(table, key, %commit_ts, "the source does not enforce this unique key; the destination stops enforcing it, too");
                     // The table may become keyless, so its earlier rows must not be applied again.
                     self.finish_all().await?;
                     self.save_checkpoint(false).await?;

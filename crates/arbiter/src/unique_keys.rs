@@ -1,6 +1,6 @@
 //! Finds the unique keys that the destination enforces, but the source does not.
 //!
-//! TiDB stops to enforce a key before the DDL that drops it arrives. Rows in between may conflict in the destination,
+//! TiDB stops enforcing a key before the DDL that drops it arrives. Rows in between may conflict in the destination,
 //! and would replace each other there. Their messages no longer list the key.
 
 use std::collections::HashMap;
