@@ -1,0 +1,87 @@
+//! The frame of a page: head, navigation and response headers.
+
+use axum::Router;
+use axum::http::header::{self, HeaderName};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use maud::{DOCTYPE, Markup, html};
+
+/// Allows scripts only from files of the same server, so that a value cannot become code. Charts need `style`
+/// attributes.
+const CONTENT_POLICY: &str = "default-src 'none'; style-src 'self' 'unsafe-inline'; script-src 'self'; \
+    connect-src 'self'; img-src 'self' data:; form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
+
+/// An entry of the navigation.
+#[derive(Clone, Debug)]
+pub struct Link {
+    /// What the user reads.
+    pub label: &'static str,
+    /// Where it leads.
+    pub href: String,
+}
+
+/// The frame around the content of a page.
+#[derive(Clone, Debug, Default)]
+pub struct Page {
+    /// The name of the page. The link with this label is marked as the current one.
+    pub title: String,
+    /// What the page is about, for example a node or a cluster.
+    pub subject: String,
+    /// The navigation.
+    pub links: Vec<Link>,
+    /// More elements for the head, for example a script.
+    pub head: Option<Markup>,
+}
+
+impl Page {
+    /// The headers of every page. They keep its values out of caches and out of other sites.
+    pub const HEADERS: [(HeaderName, &str); 5] = [
+        (header::CONTENT_TYPE, "text/html; charset=utf-8"),
+        (header::CONTENT_SECURITY_POLICY, CONTENT_POLICY),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (header::REFERRER_POLICY, "same-origin"),
+        (header::CACHE_CONTROL, "no-store"),
+    ];
+
+    /// The whole document.
+    pub fn render(&self, content: &Markup) -> Markup {
+        html! {
+            (DOCTYPE)
+            html lang="en" {
+                head {
+                    meta charset="utf-8";
+                    meta name="viewport" content="width=device-width, initial-scale=1";
+                    title { (self.title) " · TiDB Binlog" }
+                    link rel="icon" href="data:,";
+                    link rel="stylesheet" href="/page.css";
+                    @if let Some(head) = &self.head { (head) }
+                }
+                body {
+                    header {
+                        strong { "TiDB Binlog" }
+                        nav {
+                            @for link in &self.links {
+                                a href=(link.href) aria-current=[(link.label == self.title).then_some("page")] {
+                                    (link.label)
+                                }
+                            }
+                        }
+                        span.subject { (self.subject) }
+                    }
+                    main { (content) }
+                }
+            }
+        }
+    }
+
+    /// The whole document as a response.
+    pub fn respond(&self, content: &Markup) -> Response {
+        (Self::HEADERS, self.render(content).into_string()).into_response()
+    }
+}
+
+/// The routes for the files that the frame links to.
+pub fn assets<S: Clone + Send + Sync + 'static>() -> Router<S> {
+    let style = ([(header::CONTENT_TYPE, "text/css; charset=utf-8")], include_str!("page.css"));
+    Router::new().route("/page.css", get(style))
+}

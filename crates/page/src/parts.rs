@@ -1,0 +1,48 @@
+//! Parts that several pages use.
+
+use maud::{Markup, html};
+
+/// How good a state is. It chooses the colour; the text beside it must say the same.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Tone {
+    /// Neither good nor bad.
+    Plain,
+    /// As it should be.
+    Good,
+    /// Somebody should look at it soon.
+    Warning,
+    /// Somebody must act now.
+    Bad,
+}
+
+impl Tone {
+    /// The class in the style sheet.
+    pub fn class(self) -> &'static str {
+        match self {
+            Tone::Plain => "plain",
+            Tone::Good => "good",
+            Tone::Warning => "warning",
+            Tone::Bad => "bad",
+        }
+    }
+}
+
+/// A state in a word or two.
+pub fn badge(tone: Tone, text: &str) -> Markup {
+    html! { span class={ "badge " (tone.class()) } { (text) } }
+}
+
+/// Names with their values.
+pub fn facts<'a>(facts: impl IntoIterator<Item = (&'a str, Markup)>) -> Markup {
+    html! { dl.facts { @for (name, value) in facts { dt { (name) } dd { (value) } } } }
+}
+
+/// A bar that is filled to `share`, from 0 to 1.
+pub fn meter(tone: Tone, share: f64) -> Markup {
+    let percent = (share.clamp(0.0, 1.0) * 100.0).round();
+    html! {
+        span class={ "meter " (tone.class()) } role="img" aria-label={ (percent) " %" } {
+            span style={ "width: " (percent) "%" } {}
+        }
+    }
+}
