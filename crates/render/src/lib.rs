@@ -1,7 +1,7 @@
 //! Writes events as text, JSON and CSV. `docs/output.md` describes JSON and CSV for users.
 //!
 //! - [`Format`]: the formats. Start here.
-//! - [`csv_field`], [`hex`]: parts of these formats, for programs that write others.
+//! - [`csv_field`], [`hex`], [`shown`], [`images`]: parts of these formats, for programs that write others.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -39,7 +39,7 @@ use std::io::{self, Write};
 use binlog_catalog::Event;
 
 pub use csv::field as csv_field;
-pub use value::hex;
+pub use value::{hex, images, shown};
 
 /// A format for events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

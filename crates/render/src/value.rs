@@ -14,7 +14,7 @@ pub fn hex(bytes: &[u8]) -> String {
 
 /// Formats a value as MySQL displays it, except that BIT is a number and NULL is an empty string. ENUM and SET are
 /// numbers if their labels are unknown, as in binlog files.
-pub(crate) fn shown(value: &Value, column: &Column) -> String {
+pub fn shown(value: &Value, column: &Column) -> String {
     match value {
         Value::Bit(number) => number.to_string(),
         Value::Enum(number) | Value::Set(number) if column.ty.elems.is_empty() => number.to_string(),
@@ -23,7 +23,7 @@ pub(crate) fn shown(value: &Value, column: &Column) -> String {
 }
 
 /// The kind of a change, and the row before and after it.
-pub(crate) fn images(change: &RowChange) -> (&'static str, Option<&Row>, Option<&Row>) {
+pub fn images(change: &RowChange) -> (&'static str, Option<&Row>, Option<&Row>) {
     match &change.kind {
         ChangeKind::Insert(row) => ("insert", None, Some(row)),
         ChangeKind::Update { before, after } => ("update", Some(before), Some(after)),
