@@ -43,9 +43,9 @@ pub struct TransactionSummary {
     pub tables: Vec<String>,
 }
 
-/// A DROP or TRUNCATE of a database, table or partition. TiDB writes no binlogs for the rows that it deletes.
+/// Describes a DDL.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DestructiveDdl {
+pub struct DdlSummary {
     /// When it committed.
     pub commit_ts: CommitTs,
     /// The text of the statement on one line.
@@ -61,8 +61,10 @@ pub struct Activity {
     pub interval: Duration,
     /// The changed rows by table, then by the start of the interval in milliseconds since 1970.
     pub tables: BTreeMap<String, BTreeMap<u64, RowCounts>>,
-    /// The first DROP and TRUNCATE statements.
-    pub destructive_ddls: Vec<DestructiveDdl>,
+    /// The first DROP and TRUNCATE statements. TiDB writes no binlogs for the rows that they delete.
+    pub destructive_ddls: Vec<DdlSummary>,
+    /// The first of the other DDLs.
+    pub other_ddls: Vec<DdlSummary>,
     /// The transaction that deleted the most rows. Its `rows` counts only the deleted ones.
     pub largest_delete: Option<TransactionSummary>,
     /// The largest transactions, in descending order of row count.
@@ -171,11 +173,12 @@ impl Activity {
         let txn = match event {
             Event::Transaction(txn) => txn,
             Event::Ddl(ddl) => {
-                if self.destructive_ddls.len() < MAX_LINES && deletes_rows(ddl) {
+                let ddls = if deletes_rows(ddl) { &mut self.destructive_ddls } else { &mut self.other_ddls };
+                if ddls.len() < MAX_LINES && !ddl.early_index_drop {
                     let statement = ddl.query.split_whitespace().collect::<Vec<_>>().join(" ");
                     // The original drainer appends an extra semicolon to DDL in binlog files.
                     let statement = statement.trim_end_matches(';').to_owned();
-                    self.destructive_ddls.push(DestructiveDdl { commit_ts: ddl.commit_ts, statement });
+                    ddls.push(DdlSummary { commit_ts: ddl.commit_ts, statement });
                 }
                 return;
             }
@@ -274,7 +277,7 @@ impl Activity {
                 write!(f, "\n    {}", advice::restore(&self.source_flags, *commit_ts, ""))?;
             }
         }
-        if let Some(DestructiveDdl { commit_ts, statement }) = self.destructive_ddls.first() {
+        if let Some(DdlSummary { commit_ts, statement }) = self.destructive_ddls.first() {
             let statement: String = statement.chars().take(MAX_STATEMENT_CHARS).collect();
             let time = local_time(commit_ts.ts());
             if can_restore {
@@ -288,7 +291,8 @@ impl Activity {
         Ok(())
     }
 
-    fn sum_rows(intervals: &BTreeMap<u64, RowCounts>) -> RowCounts {
+    /// Adds up the intervals of a table.
+    pub fn sum_rows(intervals: &BTreeMap<u64, RowCounts>) -> RowCounts {
         intervals.values().fold(RowCounts::default(), |sum, rows| RowCounts {
             inserted: sum.inserted + rows.inserted,
             updated: sum.updated + rows.updated,
@@ -297,7 +301,7 @@ impl Activity {
     }
 
     /// Returns the tables with their intervals, in descending order of changed rows.
-    fn busiest_tables(&self) -> Vec<(&String, &BTreeMap<u64, RowCounts>)> {
+    pub fn busiest_tables(&self) -> Vec<(&String, &BTreeMap<u64, RowCounts>)> {
         let mut tables: Vec<_> = self.tables.iter().collect();
         tables.sort_by_key(|(name, intervals)| (std::cmp::Reverse(Self::sum_rows(intervals).total()), *name));
         tables
@@ -373,7 +377,7 @@ impl fmt::Display for Activity {
         if !self.destructive_ddls.is_empty() {
             writeln!(f, "DROP and TRUNCATE statements:")?;
         }
-        for DestructiveDdl { commit_ts, statement } in &self.destructive_ddls {
+        for DdlSummary { commit_ts, statement } in &self.destructive_ddls {
             let statement: String = statement.chars().take(MAX_STATEMENT_CHARS).collect();
             writeln!(f, "  {}  commit_ts {commit_ts}  {statement}", local_time(commit_ts.ts()))?;
         }

@@ -26,50 +26,55 @@ impl fmt::Display for SourceFlags {
 impl SourceFlags {
     /// Returns the flags for the source of `range`.
     pub(crate) fn new(range: &RangeSettings) -> Self {
-        let path_text = |path: &Path| path.display().to_string();
-        let cluster = &range.cluster;
-        let without_scheme =
-            |url: &String| url.split_once("://").map_or(url.as_str(), |(_, host)| host).to_owned();
-        let mut flags: Vec<(&str, String)> = Vec::new();
-        match &range.source {
-            Source::Tikv => {
-                let hosts: Vec<String> = cluster.pd_urls.iter().map(without_scheme).collect();
-                flags.push(("from", format!("tikv://{}", hosts.join(","))));
-            }
-            Source::Files { dir, .. } => flags.push(("from", path_text(dir))),
-            Source::Pumps { running: RunningPumps::Addresses(hosts), stores } => {
-                // `-from` cannot name single pumps, and cannot be combined with the flags that do.
-                flags.push(("from-pump", hosts.join(",")));
-                flags.push(("pd-urls", cluster.pd_urls.join(",")));
-                flags.push(("cluster-dir", path_text(&cluster.cluster_dir)));
-                flags.extend(stores.iter().map(|dir| ("from-store", path_text(dir))));
-            }
-            Source::Pumps { running, stores } => {
-                if *running == RunningPumps::Registered {
-                    let hosts: Vec<String> = cluster.pd_urls.iter().map(without_scheme).collect();
-                    flags.push(match hosts.is_empty() {
-                        true => ("from", path_text(&cluster.cluster_dir)),
-                        false => ("from", format!("pd://{}", hosts.join(","))),
-                    });
-                }
-                flags.extend(stores.iter().map(|dir| ("from", path_text(dir))));
-            }
-        }
-        for (name, file) in [
-            ("ssl-ca", &cluster.tls.ssl_ca),
-            ("ssl-cert", &cluster.tls.ssl_cert),
-            ("ssl-key", &cluster.tls.ssl_key),
-        ] {
-            flags.push((name, file.clone()));
-        }
-        let given = flags.into_iter().filter(|(_, value)| !value.is_empty());
-        let words: Vec<String> = given.map(|(name, value)| format!("-{name} {}", quoted(&value))).collect();
+        let words: Vec<String> = source_arguments(range).iter().map(|word| quoted(word)).collect();
         SourceFlags {
             text: words.join(" "),
             is_files: range.source.is_files(),
             is_tikv: matches!(range.source, Source::Tikv),
         }
     }
+}
+
+/// Returns the arguments of reparo that name the source of `range`.
+pub fn source_arguments(range: &RangeSettings) -> Vec<String> {
+    let path_text = |path: &Path| path.display().to_string();
+    let cluster = &range.cluster;
+    let without_scheme =
+        |url: &String| url.split_once("://").map_or(url.as_str(), |(_, host)| host).to_owned();
+    let mut flags: Vec<(&str, String)> = Vec::new();
+    match &range.source {
+        Source::Tikv => {
+            let hosts: Vec<String> = cluster.pd_urls.iter().map(without_scheme).collect();
+            flags.push(("from", format!("tikv://{}", hosts.join(","))));
+        }
+        Source::Files { dir, .. } => flags.push(("from", path_text(dir))),
+        Source::Pumps { running: RunningPumps::Addresses(hosts), stores } => {
+            // `-from` cannot name single pumps, and cannot be combined with the flags that do.
+            flags.push(("from-pump", hosts.join(",")));
+            flags.push(("pd-urls", cluster.pd_urls.join(",")));
+            flags.push(("cluster-dir", path_text(&cluster.cluster_dir)));
+            flags.extend(stores.iter().map(|dir| ("from-store", path_text(dir))));
+        }
+        Source::Pumps { running, stores } => {
+            if *running == RunningPumps::Registered {
+                let hosts: Vec<String> = cluster.pd_urls.iter().map(without_scheme).collect();
+                flags.push(match hosts.is_empty() {
+                    true => ("from", path_text(&cluster.cluster_dir)),
+                    false => ("from", format!("pd://{}", hosts.join(","))),
+                });
+            }
+            flags.extend(stores.iter().map(|dir| ("from", path_text(dir))));
+        }
+    }
+    for (name, file) in [
+        ("ssl-ca", &cluster.tls.ssl_ca),
+        ("ssl-cert", &cluster.tls.ssl_cert),
+        ("ssl-key", &cluster.tls.ssl_key),
+    ] {
+        flags.push((name, file.clone()));
+    }
+    let given = flags.into_iter().filter(|(_, value)| !value.is_empty());
+    given.flat_map(|(name, value)| [format!("-{name}"), value]).collect()
 }
 
 /// Returns the command that restores the state before `moment` into a new file. `more_flags` begins with a space, or is empty.

@@ -17,7 +17,8 @@ pub struct RowCounts {
 }
 
 impl RowCounts {
-    pub(crate) fn add(&mut self, change: &ChangeKind) {
+    /// Counts one change.
+    pub fn add(&mut self, change: &ChangeKind) {
         match change {
             ChangeKind::Insert(_) => self.inserted += 1,
             ChangeKind::Update { .. } => self.updated += 1,

@@ -12,7 +12,7 @@ const QUARTER_SECONDS: u64 = 900;
 const FIRST_DATE: Date = date(1970, 1, 1);
 
 /// Returns the start of the interval that contains `millis`. Times are in milliseconds since 1970.
-pub(crate) fn start_of_interval(millis: u64, length: Duration) -> u64 {
+pub fn start_of_interval(millis: u64, length: Duration) -> u64 {
     start_in_zone(millis, length, &output_zone())
 }
 
@@ -27,7 +27,7 @@ pub(crate) fn counted_interval(length: Duration) -> Duration {
 }
 
 /// Returns the end of the interval that begins at `start`. A day with a clock change has 23 or 25 hours.
-pub(crate) fn end_of_interval(start: u64, length: Duration) -> u64 {
+pub fn end_of_interval(start: u64, length: Duration) -> u64 {
     end_in_zone(start, length, &output_zone())
 }
 

@@ -57,7 +57,8 @@ mod undo;
 mod window;
 
 pub use action_log::{ActionsSettings, actions};
-pub use activity::{Activity, ActivitySettings, DestructiveDdl, TransactionSummary, activity};
+pub use activity::{Activity, ActivitySettings, DdlSummary, TransactionSummary, activity};
+pub use advice::source_arguments;
 pub use backup::{BackupReport, BackupSettings, backup};
 pub use binlog_types::utc;
 pub use change_output::ChangeFormat;
@@ -67,11 +68,13 @@ pub use counts::{Counts, RowCounts};
 pub use diff::{DiffReport, DiffSettings, diff};
 pub use drill::{DrillReport, DrillSettings, drill};
 pub use error::Error;
+pub use interval::{end_of_interval, start_of_interval};
 pub use load::{plan_with_backup, restore_with_backup};
-pub use look::{FollowedKey, LookSettings, LookSummary, look};
+pub use look::{FollowedKey, LookSettings, LookSummary, find_changes, look};
 pub use net_changes::MemoryLimits;
 pub use process::main;
 pub use programs::PROGRAM;
+pub use progress_bar::with_progress;
 pub use prove::{ProveReport, ProveSettings, TableComparison, TableDigest, prove};
 pub use restore::plan::{Plan, TableChanges, plan};
 pub use restore::run::restore;
@@ -80,5 +83,8 @@ pub use settings::{LogSettings, Task};
 pub use summary::Summary;
 pub use table_copy::{CopiedTable, TableCopyReport, TableCopySettings, copy_tables};
 pub use text::Format;
-pub use undo::{Conflict, Loss, UndoBuilder, UndoError, UndoPlan, UndoReport, UndoScope, UndoSettings, undo};
+pub use undo::{
+    Conflict, Loss, UndoBuilder, UndoError, UndoPlan, UndoReport, UndoScope, UndoSettings, plan_undo, undo,
+    write_undo_script,
+};
 pub use window::{BackupWindow, Window, WindowSettings, window};

@@ -8,14 +8,16 @@ use std::sync::Arc;
 use binlog_catalog::{ChangeKind, Event, Row, RowChange, Table, Transaction};
 use binlog_range::{CheckedRange, RangeFeed, RangeSettings, ReadBytes, RowKey, fold_text};
 use binlog_sink::key_columns;
-use binlog_types::{ByteSize, CommitTs, Range, RecordId, TableId, local_time};
+use binlog_types::{ByteSize, CommitTs, Range, RecordId, SourceGap, TableId, local_time};
 
 use crate::change_filter::ChangeFilter;
 use crate::change_output::{self, ChangeFormat, Rows};
 use crate::condition::Condition;
 use crate::error::Error;
+use crate::masks::EventMask;
 use crate::read_events::read_batches;
 use crate::row_text::{change_text, values_text};
+use crate::summary::Summary;
 
 /// The most keys of one row to look up in the index. With more keys, the reader stops filtering by key.
 const MAX_WANTED_KEYS: usize = 16;
@@ -188,103 +190,171 @@ pub struct LookSettings {
 /// # Errors
 /// [`Error`] if the range cannot be read or the output cannot be written.
 pub async fn look(settings: &LookSettings, shutdown: impl Future<Output = ()>) -> Result<LookSummary, Error> {
-    let (format, limit, mut followed) = (settings.format, settings.limit, settings.key.clone());
-    let mut filter = ChangeFilter::new(settings.transaction, settings.condition.clone());
     let range = CheckedRange::open_with_gaps(&settings.range).await?;
-    let mut summary = LookSummary::default();
     if range.range.is_empty() {
-        return Ok(summary);
+        return Ok(LookSummary::default());
     }
-    let mut writer = change_output::open(
-        format,
-        &settings.output_path,
-        Rows::Changes,
-        range.range,
-        &settings.range.spool_dir,
-    )?;
-    let shows_ddl = filter.selects_all() && format == ChangeFormat::Description;
-    let reads_everything = matches!(range.feed, RangeFeed::Files(_));
-    let mut part = range.range;
-    let mut handled_through: Option<RecordId> = None;
-    tokio::pin!(shutdown);
-    loop {
-        let wanted_keys = match &followed {
-            // Each new key restarts the scan. In the rare case of many keys, scan without a key filter instead.
-            Some(followed) if followed.wanted_keys.len() <= MAX_WANTED_KEYS => followed.wanted_keys.clone(),
-            _ => Vec::new(),
-        };
-        let mut reader = range.open_selective_reader(part, wanted_keys.clone(), None).await?;
-        // Set to the record that changed the row's key. The scan restarts after that record, because the pumps may have
-        // filtered out changes under the new key.
-        let mut restart_after: Option<RecordId> = None;
-        read_batches(part, &mut reader, "reading", shutdown.as_mut(), |batch| {
-            for event in &batch.events {
-                let id = event_id(event);
-                if handled_through.is_some_and(|handled| id <= handled) {
-                    continue;
+    let (format, path) = (settings.format, &settings.output_path);
+    let mut writer =
+        change_output::open(format, path, Rows::Changes, range.range, &settings.range.spool_dir)?;
+    let write = |events: Vec<Event>| {
+        for event in events {
+            match event {
+                Event::Ddl(ddl) => {
+                    let (commit_ts, time) = (ddl.commit_ts, local_time(ddl.commit_ts.ts()));
+                    writer.write_line(&format!("{time}  commit_ts {commit_ts}  DDL  {}", ddl.query))?;
                 }
-                if restart_after.is_some_and(|record| id > record) {
-                    return Ok(false);
+                Event::Transaction(txn) if format == ChangeFormat::Description => {
+                    writer.write_line(&describe_changes(&txn))?;
                 }
-                match event {
-                    Event::Ddl(ddl) if shows_ddl && !ddl.early_index_drop => {
-                        let (commit_ts, time) = (ddl.commit_ts, local_time(ddl.commit_ts.ts()));
-                        writer.write_line(&format!("{time}  commit_ts {commit_ts}  DDL  {}", ddl.query))?;
-                    }
-                    Event::Ddl(_) => {}
-                    Event::Transaction(txn) => {
-                        let mut selected = Vec::new();
-                        for change in &txn.changes {
-                            summary.read += 1;
-                            let is_followed =
-                                followed.as_mut().is_none_or(|followed| followed.follow_change(change));
-                            if is_followed && filter.selects(txn, change)? && summary.shown < limit {
-                                summary.shown += 1;
-                                selected.push(change.clone());
-                            }
-                        }
-                        if !selected.is_empty() {
-                            let txn = Transaction { changes: selected, ..without_changes(txn) };
-                            match format {
-                                ChangeFormat::Description => writer.write_line(&describe_changes(&txn))?,
-                                _ => writer.write(Event::Transaction(txn))?,
-                            }
-                        }
-                    }
-                }
-                let has_new_key = followed.as_ref().is_some_and(|f| f.wanted_keys.len() > wanted_keys.len());
-                if has_new_key && !wanted_keys.is_empty() && !reads_everything {
-                    restart_after = Some(id);
-                }
-                summary.limit_reached = summary.shown >= limit;
-                if summary.limit_reached {
-                    return Ok(false);
-                }
+                event => writer.write(event)?,
             }
-            // Flush each batch, so that the user sees results while the scan continues.
-            writer.flush()?;
-            Ok(true)
-        })
-        .await?;
-        let bytes = reader.read_bytes();
-        summary.bytes.read += bytes.read;
-        summary.bytes.skipped += bytes.skipped;
-        let Some(record) = restart_after.filter(|_| !summary.limit_reached) else { break };
-        handled_through = Some(record);
-        part = Range { after: CommitTs::from(record.commit_ts.ts().prev()), ..part };
-    }
-    writer.finish()?;
-    match followed.as_ref().and_then(FollowedKey::warning) {
-        Some(warning) if summary.shown == 0 => Err(Error::Config(warning)),
-        Some(warning) => {
-            tracing::warn!("{warning}");
-            Ok(summary)
         }
-        None => {
-            if followed.is_some() && filter.selects_all() && summary.shown == 0 {
-                tracing::warn!("{KEY_SPELLING}");
+        // Flush each batch, so that the user sees results while the scan continues.
+        writer.flush()?;
+        Ok(true)
+    };
+    let mut search = Search::new(settings);
+    search.run(&range, shutdown, write).await?;
+    writer.finish()?;
+    if let Some(warning) = search.warning()? {
+        tracing::warn!("{warning}");
+    }
+    Ok(search.summary)
+}
+
+/// Calls `each` for the events that [`look`] would show, until it returns false. The values of masked columns are hidden.
+/// Returns the range, its gaps, and notes for the user.
+///
+/// # Errors
+/// [`Error`] if the range cannot be read.
+pub async fn find_changes(
+    settings: &LookSettings,
+    shutdown: impl Future<Output = ()>,
+    mut each: impl FnMut(&Event) -> bool,
+) -> Result<Summary, Error> {
+    let range = CheckedRange::open_with_gaps(&settings.range).await?;
+    let mut summary = Summary::new(&range);
+    if !range.range.is_empty() {
+        let (mut search, mut mask) = (Search::new(settings), EventMask::installed());
+        search
+            .run(&range, shutdown, |events| Ok(events.iter().all(|event| each(&mask.apply(event)))))
+            .await?;
+        summary.notes.extend(search.warning()?);
+        summary.gaps.extend(search.gaps);
+    }
+    Ok(summary)
+}
+
+/// Selects the changes that the settings ask for.
+struct Search {
+    followed: Option<FollowedKey>,
+    filter: ChangeFilter,
+    shows_ddl: bool,
+    limit: u64,
+    summary: LookSummary,
+    /// Gaps that were found while reading.
+    gaps: Vec<SourceGap>,
+}
+
+impl Search {
+    fn new(settings: &LookSettings) -> Self {
+        let filter = ChangeFilter::new(settings.transaction, settings.condition.clone());
+        Search {
+            followed: settings.key.clone(),
+            shows_ddl: filter.selects_all() && settings.format == ChangeFormat::Description,
+            filter,
+            limit: settings.limit,
+            summary: LookSummary::default(),
+            gaps: Vec::new(),
+        }
+    }
+
+    /// Reads the range, and calls `each` with the selected events of each batch, until it returns false.
+    async fn run(
+        &mut self,
+        range: &CheckedRange,
+        shutdown: impl Future<Output = ()>,
+        mut each: impl FnMut(Vec<Event>) -> Result<bool, Error>,
+    ) -> Result<(), Error> {
+        let reads_everything = matches!(range.feed, RangeFeed::Files(_));
+        let mut part = range.range;
+        let mut handled_through: Option<RecordId> = None;
+        tokio::pin!(shutdown);
+        loop {
+            let wanted_keys = match &self.followed {
+                // Each new key restarts the scan. In the rare case of many keys, scan without a key filter instead.
+                Some(followed) if followed.wanted_keys.len() <= MAX_WANTED_KEYS => {
+                    followed.wanted_keys.clone()
+                }
+                _ => Vec::new(),
+            };
+            let mut reader = range.open_selective_reader(part, wanted_keys.clone(), None).await?;
+            // Set to the record that changed the row's key. The scan restarts after that record, because the pumps may have
+            // filtered out changes under the new key.
+            let mut restart_after: Option<RecordId> = None;
+            let mut wants_more = true;
+            read_batches(part, &mut reader, "reading", shutdown.as_mut(), |batch| {
+                let (mut selected, mut must_restart) = (Vec::new(), false);
+                for event in &batch.events {
+                    let id = event_id(event);
+                    if handled_through.is_some_and(|handled| id <= handled) {
+                        continue;
+                    }
+                    must_restart = restart_after.is_some_and(|record| id > record);
+                    if must_restart || self.summary.limit_reached {
+                        break;
+                    }
+                    selected.extend(self.select(event)?);
+                    let has_new_key =
+                        self.followed.as_ref().is_some_and(|f| f.wanted_keys.len() > wanted_keys.len());
+                    if has_new_key && !wanted_keys.is_empty() && !reads_everything {
+                        restart_after = Some(id);
+                    }
+                }
+                wants_more = each(selected)? && !self.summary.limit_reached;
+                Ok(wants_more && !must_restart)
+            })
+            .await?;
+            let bytes = reader.read_bytes();
+            self.summary.bytes.read += bytes.read;
+            self.summary.bytes.skipped += bytes.skipped;
+            self.gaps.extend_from_slice(reader.gaps());
+            let Some(record) = restart_after.filter(|_| wants_more) else { return Ok(()) };
+            handled_through = Some(record);
+            part = Range { after: CommitTs::from(record.commit_ts.ts().prev()), ..part };
+        }
+    }
+
+    /// Returns the selected part of `event`.
+    fn select(&mut self, event: &Event) -> Result<Option<Event>, Error> {
+        let txn = match event {
+            Event::Ddl(ddl) => return Ok((self.shows_ddl && !ddl.early_index_drop).then(|| event.clone())),
+            Event::Transaction(txn) => txn,
+        };
+        let mut changes = Vec::new();
+        for change in &txn.changes {
+            self.summary.read += 1;
+            let is_followed = self.followed.as_mut().is_none_or(|followed| followed.follow_change(change));
+            if is_followed && self.filter.selects(txn, change)? && self.summary.shown < self.limit {
+                self.summary.shown += 1;
+                changes.push(change.clone());
             }
-            Ok(summary)
+        }
+        self.summary.limit_reached = self.summary.shown >= self.limit;
+        Ok((!changes.is_empty()).then(|| Event::Transaction(Transaction { changes, ..without_changes(txn) })))
+    }
+
+    /// Returns a warning if the key may be wrong.
+    ///
+    /// # Errors
+    /// [`Error::Config`] if the key does not fit a table, and no change was found.
+    fn warning(&self) -> Result<Option<String>, Error> {
+        let Some(followed) = &self.followed else { return Ok(None) };
+        match (followed.warning(), self.summary.shown) {
+            (Some(warning), 0) => Err(Error::Config(warning)),
+            (None, 0) if self.filter.selects_all() => Ok(Some(KEY_SPELLING.to_owned())),
+            (warning, _) => Ok(warning),
         }
     }
 }

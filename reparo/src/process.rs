@@ -5,14 +5,13 @@ use std::io::Write as _;
 use std::process::ExitCode;
 
 use binlog_cli::{LogTo, error_text, init_terminal_logging, shutdown_signal, version_text};
-use binlog_types::{CommitTs, Range, SystemClock, Ts, set_output_zone};
+use binlog_types::{CommitTs, Range, SystemClock, Ts};
 
 use crate::action_log::ActionLog;
 use crate::command::Command;
 use crate::counts::RowCounts;
 use crate::drill::{DrillReport, drill_with_log};
 use crate::error::Error;
-use crate::flag_values::time_zone;
 use crate::flashback;
 use crate::load::load_and_restore;
 use crate::look::{LookSummary, bytes_text};
@@ -52,8 +51,7 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
 }
 
 fn run(task: &Task, log: &LogSettings) -> anyhow::Result<()> {
-    set_output_zone(time_zone(&log.time_zone)?);
-    log.masks()?.install();
+    log.install()?;
     init_terminal_logging(&["binlog_reparo", "binlog_range"], &log.log_level, &log.log_file, LogTo::Stderr)?;
     tracing::info!(target: FILE_ONLY, version = version_text().lines().next().unwrap_or_default(), "Welcome to Reparo");
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;

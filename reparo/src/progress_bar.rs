@@ -1,9 +1,10 @@
-//! Shows how much of a range is done: with a bar on a terminal, or else in the log.
+//! Shows how much of a range is done: with a bar on a terminal, in the log, or to the caller of [`with_progress`].
 
 use std::time::Duration;
 
 use binlog_types::{CommitTs, Range, local_time};
 use indicatif::{ProgressDrawTarget, ProgressStyle};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::counts::Counts;
@@ -11,6 +12,16 @@ use crate::counts::Counts;
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 /// The number of steps that make up 100% of the bar.
 const BAR_LENGTH: u64 = 10_000;
+
+tokio::task_local! {
+    static OBSERVER: watch::Sender<f64>;
+}
+
+/// Runs `command`, and sends its progress to `observer` instead of showing it: the share of the range that is read, from
+/// 0 to 1.
+pub async fn with_progress<T>(observer: watch::Sender<f64>, command: impl Future<Output = T>) -> T {
+    OBSERVER.scope(observer, command).await
+}
 
 #[derive(Debug)]
 pub(crate) struct ProgressBar {
@@ -29,7 +40,8 @@ impl ProgressBar {
     /// Shows the bar, and starts to measure the time.
     pub(crate) fn new(range: Range, verb: &'static str) -> Self {
         let target = ProgressDrawTarget::stderr();
-        let bar = (!target.is_hidden()).then(|| {
+        let is_observed = OBSERVER.try_with(|_| ()).is_ok();
+        let bar = (!target.is_hidden() && !is_observed).then(|| {
             let bar = indicatif::ProgressBar::with_draw_target(Some(BAR_LENGTH), target);
             let style = ProgressStyle::with_template("{spinner} [{bar:30}] {percent:>3}%  {msg}");
             bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
@@ -49,6 +61,9 @@ impl ProgressBar {
         }
         let elapsed = self.started_at.elapsed();
         let fraction = fraction(self.start, self.range.through, position);
+        if OBSERVER.try_with(|observer| observer.send_replace(fraction)).is_ok() {
+            return;
+        }
         let rate = counts.rows.total() as f64 / elapsed.as_secs_f64().max(0.001);
         let time_left = time_left(elapsed, fraction);
         if let Some(bar) = &self.bar {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use binlog_types::{CommitTs, SourceGap, Ts, utc};
 use serde_json::{Value, json};
 
-use crate::activity::{Activity, DestructiveDdl, TransactionSummary};
+use crate::activity::{Activity, DdlSummary, TransactionSummary};
 use crate::counts::RowCounts;
 use crate::prove::{ProveReport, TableComparison, TableDigest};
 use crate::summary::Summary;
@@ -20,7 +20,7 @@ pub(crate) fn activity_json(activity: &Activity) -> Value {
         });
         json!({"name": name, "intervals": intervals.collect::<Vec<_>>()})
     });
-    let statements = activity.destructive_ddls.iter().map(|DestructiveDdl { commit_ts, statement }| {
+    let statements = activity.destructive_ddls.iter().map(|DdlSummary { commit_ts, statement }| {
         json!({"commit_ts": commit_ts.to_string(), "time": utc(commit_ts.ts()), "query": statement})
     });
     let mut report = summary_json(&activity.summary);

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use binlog_cli::EarlyExit;
-use binlog_types::Ts;
+use binlog_types::{Ts, set_output_zone};
 use serde::Deserialize;
 use toml::Value;
 
@@ -19,7 +19,7 @@ use crate::diff::DiffSettings;
 use crate::drill::DrillSettings;
 use crate::error::Error;
 use crate::flag_values::{
-    ChangeFlags, DestinationFlags, MemoryFlags, RangeFlags, TableFlags, invalid, read_group,
+    ChangeFlags, DestinationFlags, MemoryFlags, RangeFlags, TableFlags, invalid, read_group, time_zone,
 };
 use crate::look::{FollowedKey, LookSettings};
 use crate::masks::Masks;
@@ -89,6 +89,16 @@ impl LogSettings {
     /// [`Error::Config`] if a mask is not of the form `DB.TABLE.COLUMN`.
     pub(crate) fn masks(&self) -> Result<Masks, Error> {
         Masks::parse(&self.mask, &self.rename)
+    }
+
+    /// Sets the time zone and the masks for the whole process. Call this once, before reading any rows.
+    ///
+    /// # Errors
+    /// [`Error::Config`] if the zone or a mask is invalid.
+    pub fn install(&self) -> Result<(), Error> {
+        set_output_zone(time_zone(&self.time_zone)?);
+        self.masks()?.install();
+        Ok(())
     }
 }
 

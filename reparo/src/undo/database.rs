@@ -131,7 +131,7 @@ impl UndoInDatabase {
             self.table.session.close().await;
             return Ok(report);
         }
-        if let Some(warning) = plan.size().warning() {
+        if let Some(warning) = plan.size_warning() {
             tracing::warn!("{warning}");
         }
         let started = async {

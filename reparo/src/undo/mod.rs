@@ -40,6 +40,7 @@ pub use error::UndoError;
 pub use plan::UndoPlan;
 pub use report::{Conflict, Loss, UndoReport};
 pub(crate) use rows::changes_unique_key;
+pub use script::write as write_undo_script;
 pub use settings::UndoSettings;
 pub(crate) use tables::FollowedTables;
 
@@ -62,6 +63,18 @@ pub async fn undo(settings: &UndoSettings, shutdown: impl Future<Output = ()>) -
     Box::pin(undo_with_log(settings, shutdown, &mut ActionLog::new(None))).await
 }
 
+/// Reads the selected changes and all later ones, and plans the undo. Uses no database.
+///
+/// # Errors
+/// [`Error`] if the binlogs cannot be read.
+pub async fn plan_undo(
+    settings: &UndoSettings,
+    shutdown: impl Future<Output = ()>,
+) -> Result<UndoPlan, Error> {
+    tokio::pin!(shutdown);
+    Ok(read_changes(settings, &settings.range, None, shutdown).await?.plan)
+}
+
 /// Like [`undo`], and also notes in `log` when it begins to change the database.
 pub(crate) async fn undo_with_log(
     settings: &UndoSettings,
@@ -70,15 +83,15 @@ pub(crate) async fn undo_with_log(
 ) -> Result<UndoReport, Error> {
     tokio::pin!(shutdown);
     let Some(database) = &settings.database else {
-        let mut selected = read_changes(settings, &settings.range, None, shutdown).await?;
-        if let Some(warning) = selected.plan.size().warning() {
+        let mut plan = plan_undo(settings, shutdown).await?;
+        if let Some(warning) = plan.size_warning() {
             tracing::warn!("{warning}");
         }
         if !settings.dry_run {
             let (mut out, name) = text::open(&settings.script_path)?;
-            script::write(&mut selected.plan, &mut out, &name)?;
+            write_undo_script(&mut plan, &mut out, &name)?;
         }
-        return Ok(selected.plan.report().clone());
+        return Ok(plan.report().clone());
     };
     let mut undo = Box::pin(UndoInDatabase::open(database, settings)).await.map_err(nothing_changed)?;
     let resumed_conflicts_through = undo.resumed_conflicts_through();

@@ -68,8 +68,9 @@ impl UndoPlan {
         &mut self.report
     }
 
-    pub(super) fn size(&self) -> &PlanSize {
-        &self.size
+    /// Returns a warning if the undo may be too large for one transaction.
+    pub fn size_warning(&self) -> Option<String> {
+        self.size.warning()
     }
 
     pub(super) fn reinserted_tables(&self) -> &[TableRef] {

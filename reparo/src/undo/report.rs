@@ -51,6 +51,13 @@ pub struct Loss {
     pub commit_ts: CommitTs,
 }
 
+impl fmt::Display for Loss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Loss { table, cause, commit_ts } = self;
+        write!(f, "{table} {cause} at {}: its rows are in no binlog", local_time(commit_ts.ts()))
+    }
+}
+
 /// What an undo would do, and what it cannot do.
 #[derive(Clone, Debug, Default)]
 pub struct UndoReport {
@@ -129,7 +136,7 @@ impl UndoReport {
     }
 
     /// The number of rows that the undo changes.
-    pub(super) fn changed_rows(&self) -> u64 {
+    pub fn changed_rows(&self) -> u64 {
         self.tables.values().map(RowCounts::total).sum()
     }
 
@@ -155,6 +162,19 @@ impl UndoReport {
     pub(super) fn finish(&mut self, take_back: String) {
         self.is_committed = true;
         self.take_back = Some(take_back).filter(|command| !command.is_empty());
+    }
+
+    /// Says how the rows of `loss` can come back, and with which command if there is one.
+    pub fn advice_for(&self, loss: &Loss) -> (String, Option<String>) {
+        let (source, table_flag) = (&self.source_flags, format!(" -table {}", advice::quoted(&loss.table)));
+        match self.restore_before {
+            _ if source.is_tikv => ("Use TiDB's FLASHBACK, before TiKV deletes them".to_owned(), None),
+            Some(moment) => ("Restore it".to_owned(), Some(advice::restore(source, moment, &table_flag))),
+            None => {
+                let activity = format!("reparo activity {source}{table_flag}");
+                (format!("Restore it to the moment before the mistake, which `{activity}` shows"), None)
+            }
+        }
     }
 
     /// Whether all selected changes can be undone.
@@ -213,23 +233,13 @@ impl fmt::Display for UndoReport {
         for note in &self.notes {
             writeln!(f, "note: {note}")?;
         }
-        for Loss { table, cause, commit_ts } in &self.losses {
-            let time = local_time(commit_ts.ts());
-            write!(f, "CANNOT UNDO: {table} {cause} at {time}: its rows are in no binlog. ")?;
-            let table_flag = format!(" -table {}", advice::quoted(table));
-            match self.restore_before {
-                _ if self.source_flags.is_tikv => {
-                    writeln!(f, "Use TiDB's FLASHBACK, before TiKV deletes them")?
-                }
-                Some(moment) => {
-                    writeln!(f, "Restore it: {}", advice::restore(&self.source_flags, moment, &table_flag))?
-                }
-                None => writeln!(
-                    f,
-                    "Restore it to the moment before the mistake, which `reparo activity {}{table_flag}` shows",
-                    self.source_flags
-                )?,
-            }
+        for loss in &self.losses {
+            let (advice, command) = self.advice_for(loss);
+            writeln!(
+                f,
+                "CANNOT UNDO: {loss}. {advice}{}",
+                command.map(|text| format!(": {text}")).unwrap_or_default()
+            )?;
         }
         for gap in &self.gaps {
             writeln!(f, "GAP: {gap}")?;

@@ -27,7 +27,7 @@ const MAX_ROW_NAME: usize = 80;
 ///
 /// # Errors
 /// If the output cannot be written, or temporary files cannot be read.
-pub(super) fn write(plan: &mut UndoPlan, out: &mut dyn Write, path: &str) -> Result<(), Error> {
+pub fn write(plan: &mut UndoPlan, out: &mut dyn Write, path: &str) -> Result<(), Error> {
     let output_error = |source: io::Error| Error::Output { path: path.to_owned(), source };
     write_header(plan, out).map_err(output_error)?;
     let mut rows = 0;

@@ -68,6 +68,13 @@ impl Window {
         }
     }
 
+    /// The command that restores from the newest backup that the binlogs continue. None: there is no such backup.
+    pub fn restore_command(&self) -> Option<String> {
+        let newest = self.backups.iter().rfind(|backup| backup.range.is_some())?;
+        let (source, path) = (&self.source, quoted(&newest.path.display().to_string()));
+        Some(format!("reparo restore {source} -full-backup {path} -before TIME -into mysql://USER@HOST:PORT"))
+    }
+
     /// Returns the report as one JSON object.
     pub fn to_json(&self) -> String {
         let range = |range: &Range| {
@@ -155,13 +162,8 @@ impl fmt::Display for Window {
                 None => writeln!(f)?,
             }
         }
-        let newest = self.backups.iter().rfind(|backup| backup.range.is_some());
-        if let Some(BackupWindow { path, .. }) = newest {
-            let (source, path) = (&self.source, quoted(&path.display().to_string()));
-            writeln!(
-                f,
-                "to restore:\n  reparo restore {source} -full-backup {path} -before TIME -into mysql://USER@HOST:PORT"
-            )?;
+        if let Some(command) = self.restore_command() {
+            writeln!(f, "to restore:\n  {command}")?;
         }
         f.write_str(self.verdict())
     }

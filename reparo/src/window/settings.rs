@@ -23,7 +23,10 @@ pub struct WindowSettings {
 
 impl WindowSettings {
     /// Reads the flags. Unlike other commands, `window` accepts several backups.
-    pub(crate) fn from_values(values: &Value, now: Ts) -> Result<Self, Error> {
+    ///
+    /// # Errors
+    /// [`Error::Config`] for values that contradict each other or cannot be read.
+    pub fn from_values(values: &Value, now: Ts) -> Result<Self, Error> {
         let mut values = values.clone();
         let [backups, format] = match values.as_table_mut() {
             Some(settings) => ["full-backup", "format"].map(|key| settings.remove(key)),
