@@ -46,6 +46,10 @@ pub fn main(mut args: Vec<OsString>) -> ExitCode {
 
 /// Runs one command of `binlogctl`, and returns the exit code of the process. `args` is the command line without the program's name.
 pub fn binlogctl(mut args: Vec<OsString>) -> ExitCode {
+    // The console has the flags of reparo, because it reads binlogs.
+    if args.first().is_some_and(|word| word == "console") {
+        return binlog_console::main(args.split_off(1));
+    }
     if let Err(exit) = ctl::expand_command(&mut args) {
         return exit.report(LogTo::Stdout);
     }

@@ -19,11 +19,11 @@ const FORBIDDEN: &[(&str, &[&str], &str)] = &[
     ("binlog-pull", &["rocksdb", "clap"], "the drainer links the reader of pumps"),
 ];
 
-/// Crates with a program. Only two others may import them: `tools` starts all programs for the playground, and the benchmarks
-/// measure them.
+/// Crates with a program. Only three others may import them: `tools` starts all programs for the playground, the benchmarks
+/// measure them, and the console shows the results of reparo's commands.
 const PROGRAMS: &[&str] =
     &["binlog-server", "binlog-drainer", "binlog-arbiter", "binlog-reparo", "binlog-tools", "binlog-bench"];
-const MAY_IMPORT_PROGRAMS: &[&str] = &["binlog-tools", "binlog-bench"];
+const MAY_IMPORT_PROGRAMS: &[&str] = &["binlog-tools", "binlog-bench", "binlog-console"];
 
 /// Crates that are no part of the product.
 const NOT_SHIPPED: &[&str] = &["binlog-bench", "binlog-e2e", "binlog-rules", "binlog-testkit"];

@@ -32,6 +32,7 @@ pub const PROGRAM: Program = Program {
         ),
     ],
     commands: &[
+        ("console", "Find an accident and take it back, in a browser. `console -help` lists its flags."),
         ("pumps, drainers", "List the nodes."),
         (
             "pause-pump, pause-drainer",

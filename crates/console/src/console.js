@@ -1,0 +1,1 @@
+// Keys, zoom and copying. The pages also work without this script.

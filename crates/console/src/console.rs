@@ -1,0 +1,60 @@
+//! The state that all pages share, and their frame.
+
+use binlog_cli::without_password;
+use binlog_page::{Link, Page};
+use binlog_types::{ClockHandle, Ts};
+use maud::html;
+
+use crate::settings::Settings;
+
+/// The navigation: the title and the path of each page.
+const PAGES: [(&str, &str); 5] = [
+    ("Now", "/now"),
+    ("When", "/"),
+    ("This row", "/row"),
+    ("Take it back", "/undo"),
+    ("How far back", "/window"),
+];
+
+/// What the handler of every page gets, as `State<Arc<Console>>`.
+#[derive(Debug)]
+pub(crate) struct Console {
+    /// `settings.window.range` is the source. Its `cluster` says how to reach the registry and the nodes, with TLS.
+    pub(crate) settings: Settings,
+    pub(crate) clock: ClockHandle,
+}
+
+impl Console {
+    pub(crate) fn new(settings: Settings, clock: ClockHandle) -> Self {
+        Console { settings, clock }
+    }
+
+    /// The present time.
+    pub(crate) fn now(&self) -> Ts {
+        Ts::compose(self.clock.unix_millis(), 0)
+    }
+
+    /// The frame of the page with this title in the navigation.
+    pub(crate) fn page(&self, title: &str) -> Page {
+        let sources = self.settings.arguments.windows(2).filter(|words| words[0].starts_with("-from"));
+        let sources: Vec<String> = sources.map(|words| without_password(&words[1])).collect();
+        let zone = binlog_types::output_zone();
+        let offset = || {
+            let now = jiff::Timestamp::from_millisecond(self.now().physical() as i64).unwrap_or_default();
+            format!("UTC{}", zone.to_offset(now))
+        };
+        Page {
+            title: title.to_owned(),
+            subject: format!(
+                "{} · times in {}",
+                sources.join(", "),
+                zone.iana_name().map_or_else(offset, str::to_owned)
+            ),
+            links: PAGES.iter().map(|(label, path)| Link { label, href: (*path).to_owned() }).collect(),
+            head: Some(html! {
+                link rel="stylesheet" href="/console.css";
+                script src="/console.js" defer {}
+            }),
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! The command line of the console. It accepts the flags, the environment and the configuration file of reparo.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
+
+use binlog_cli::{EarlyExit, Flag, Group, HostPort, Program};
+use binlog_range::Source;
+use binlog_reparo::{Command, LogSettings, WindowSettings, source_arguments};
+use binlog_types::{ByteSize, Ts};
+use serde::Deserialize;
+use toml::Value;
+
+const CONSOLE: Group = Group::new(
+    "Console",
+    &[Flag::text(
+        "addr",
+        "HOST:PORT",
+        "Listen here. Port 0: any free port. The pages are not encrypted, so reach them from another machine through `ssh -L`.",
+    )
+    .default("127.0.0.1:0")],
+);
+
+const REFUSED: &[(&str, &str)] =
+    &[("format, dest-type, dest-path", "has no effect here: the console writes web pages")];
+
+/// The flags of the console: its own, and those of `reparo window`.
+pub static PROGRAM: LazyLock<Program> = LazyLock::new(|| {
+    let window = Command::Window.program();
+    Program {
+        name: "binlogctl console",
+        usage: "binlogctl console -from WHERE [FLAGS]",
+        about: "Serves web pages that show what happened to the rows, and how to take it back. Prints their address, which works once. The pages write \
+                to no database.",
+        examples: &[
+            ("The binlogs of a cluster:", "binlogctl console -from pd://pd:2379"),
+            (
+                "With the backups, and without e-mail addresses:",
+                "binlogctl console -from pd://pd:2379 -full-backup /backups \\\n  -mask '*.*.email'",
+            ),
+        ],
+        groups: [&[CONSOLE], window.groups].concat().leak(),
+        flags_of_other_commands: [&[REFUSED], window.flags_of_other_commands].concat().leak(),
+        ..*window
+    }
+});
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
+struct Flags {
+    addr: String,
+    memory: String,
+    temp_dir: String,
+    unknown_ddl: String,
+}
+
+/// The settings of the console.
+#[derive(Debug)]
+pub(crate) struct Settings {
+    /// Where to listen.
+    pub(crate) address: HostPort,
+    /// The source of the binlogs, how to reach its cluster, and the backups.
+    pub(crate) window: WindowSettings,
+    /// The log, the time zone and the masks.
+    pub(crate) log: LogSettings,
+    /// The arguments that every reparo command gets.
+    pub(crate) arguments: Vec<String>,
+    /// The value of `-memory` for an undo.
+    #[expect(dead_code, reason = "the page for an undo follows")]
+    pub(crate) memory: String,
+}
+
+impl Settings {
+    /// Reads the command line, which does not include the word `console`.
+    pub(crate) fn load(
+        args: Vec<OsString>,
+        env: impl Fn(&str) -> Option<String>,
+        now: Ts,
+    ) -> Result<Self, EarlyExit> {
+        let mut settings = None;
+        PROGRAM.load_checked(args, env, |values: &Value| {
+            settings = Some(Self::from_values(values, now).map_err(|error| format!("{error:#}"))?);
+            Ok(())
+        })?;
+        settings.ok_or_else(|| EarlyExit::Usage(PROGRAM.introduction()))
+    }
+
+    fn from_values(values: &Value, now: Ts) -> anyhow::Result<Self> {
+        let (flags, log) = (Flags::deserialize(values.clone())?, LogSettings::deserialize(values.clone())?);
+        let Some(address) = HostPort::parse(&flags.addr).filter(|address| !address.host.is_empty()) else {
+            anyhow::bail!("-addr {}: write HOST:PORT, for example 127.0.0.1:8260", flags.addr);
+        };
+        if let Err(error) = flags.memory.parse::<ByteSize>() {
+            anyhow::bail!("-memory: {error}");
+        }
+        let mut window = WindowSettings::from_values(values, now)?;
+        make_paths_absolute(&mut window);
+
+        let mut arguments = source_arguments(&window.range);
+        if !flags.temp_dir.is_empty() {
+            arguments
+                .extend(["-temp-dir".to_owned(), absolute(flags.temp_dir.as_ref()).display().to_string()]);
+        }
+        if window.range.unknown_ddl != Default::default() {
+            arguments.extend(["-unknown-ddl".to_owned(), flags.unknown_ddl]);
+        }
+        if window.range.allow_gaps {
+            arguments.push("-allow-gaps".to_owned());
+        }
+        Ok(Settings { address, window, log, arguments, memory: flags.memory })
+    }
+}
+
+/// So the commands on the pages work in every directory.
+fn make_paths_absolute(window: &mut WindowSettings) {
+    let range = &mut window.range;
+    let sources = match &mut range.source {
+        Source::Pumps { stores, .. } => stores.as_mut_slice(),
+        Source::Files { dir, .. } => std::slice::from_mut(dir),
+        Source::Tikv => &mut [],
+    };
+    for path in sources.iter_mut().chain(&mut window.backups).chain([&mut range.cluster.cluster_dir]) {
+        *path = absolute(path);
+    }
+    let tls = &mut range.cluster.tls;
+    for file in [&mut tls.ssl_ca, &mut tls.ssl_cert, &mut tls.ssl_key] {
+        *file = absolute(file.as_ref()).display().to_string();
+    }
+}
+
+/// Leaves an empty path and a URL as they are. Also a path that would get a comma, because commas separate sources.
+fn absolute(path: &Path) -> PathBuf {
+    let is_url = path.to_string_lossy().contains("://");
+    let absolute =
+        std::path::absolute(path).ok().filter(|path| !is_url && !path.to_string_lossy().contains(','));
+    absolute.unwrap_or_else(|| path.to_owned())
+}
