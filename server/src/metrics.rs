@@ -208,6 +208,8 @@ impl Collector for StoreMetrics {
         let counters = self.store.counters();
         let mut gauges = self.store.metrics();
         gauges.retain(|(name, _)| !counters.iter().any(|(counter, _)| counter == name));
+        // The original's gauge has this name. A Pushgateway refuses metrics that have a series twice.
+        gauges.retain(|(name, _)| name != "max_commit_ts");
         gauges.push(("queued_bytes".to_owned(), self.budget.reserved_bytes()));
         let mut families = Vec::new();
         for (name, value) in counters {
