@@ -98,6 +98,7 @@ impl Applier {
             let is_unsaved = self.applied_position != self.saved_position;
             // The sink waits for its uploads, for example in an outage of the bucket.
             let is_stalled = self.submitted.is_empty() && !self.can_submit();
+            self.context.set_destination_busy(is_stalled || !self.submitted.is_empty());
             let after = self.applied_position.commit_ts;
             self.context.metrics.set_queue_sizes(
                 batches.len(),
@@ -151,6 +152,7 @@ impl Applier {
 
     /// Submits the events of several batches together. Their memory stays reserved until they are durable.
     async fn submit(&mut self, mut batches: Vec<EventBatch>) -> Result<(), Error> {
+        self.context.set_destination_busy(true);
         let mut events: Vec<Event> = Vec::new();
         for batch in &mut batches {
             events.append(&mut batch.events);
@@ -258,6 +260,7 @@ impl Applier {
     }
 
     async fn save_checkpoint(&mut self, consistent: bool) -> Result<(), Error> {
+        self.context.set_destination_busy(true);
         let mut checkpoint = Checkpoint { consistent, ..self.applied_position };
         let after = self.saved_position.commit_ts;
         if let Some(relay) = &mut self.relay {

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use binlog_cluster::RunningNode;
+use binlog_monitor::{Disk, Sample};
 use binlog_pull::{Member, SkippedCommits, StreamStatus};
 use binlog_types::{ClockHandle, CommitTs, Ts};
 use parking_lot::Mutex;
@@ -15,6 +16,9 @@ use crate::cluster::Cluster;
 use crate::metrics::Metrics;
 use crate::reader_state::ReaderStateFile;
 use crate::settings::Settings;
+
+/// A destination that has work for this long without a pause is what the drainer waits for.
+const BUSY_AFTER: Duration = Duration::from_secs(3);
 
 /// Sends the result of a request to the task that made it. An error is a text for operators.
 pub(crate) type ReplySender = oneshot::Sender<Result<(), String>>;
@@ -32,6 +36,7 @@ pub(crate) struct Context {
     pub(crate) cluster: Cluster,
     pub(crate) node: RunningNode,
     pub(crate) metrics: Metrics,
+    pub(crate) disks: Sample<Vec<Disk>>,
     pub(crate) reader_state: Arc<ReaderStateFile>,
     pub(crate) clock: ClockHandle,
     /// Cancelled when the drainer stops: it fetches no more, but applies what it has fetched.
@@ -52,6 +57,8 @@ pub(crate) struct Context {
     startup_wait: Mutex<String>,
     /// When a transaction was last applied, by the monotonic clock.
     last_applied_at: Mutex<Duration>,
+    /// Since when the destination has had work, by the monotonic clock. None: it has none.
+    busy_since: Mutex<Option<Duration>>,
 }
 
 impl Context {
@@ -73,6 +80,7 @@ impl Context {
             cluster,
             node,
             metrics,
+            disks: Sample::default(),
             reader_state,
             clock,
             stop: CancellationToken::new(),
@@ -84,6 +92,7 @@ impl Context {
             stream_status: Mutex::new(None),
             startup_wait: Mutex::new("starting".to_owned()),
             last_applied_at: Mutex::new(now),
+            busy_since: Mutex::new(None),
         }
     }
 
@@ -125,8 +134,17 @@ impl Context {
         *self.startup_wait.lock() = reason.into();
     }
 
-    /// What the stream is waiting for, as a text for operators.
+    pub(crate) fn set_destination_busy(&self, is_busy: bool) {
+        let mut since = self.busy_since.lock();
+        *since = is_busy.then(|| since.unwrap_or_else(|| self.clock.monotonic()));
+    }
+
+    /// What the drainer is waiting for, as a text for operators.
     pub(crate) fn waits_for(&self) -> String {
+        let busy_for = self.busy_since.lock().map(|since| self.clock.monotonic().saturating_sub(since));
+        if let Some(time) = busy_for.filter(|time| *time >= BUSY_AFTER) {
+            return format!("the destination: it has had work for {} s without a pause", time.as_secs());
+        }
         match self.stream_status() {
             Some(status) => status.waits_for(),
             None => self.startup_wait.lock().clone(),

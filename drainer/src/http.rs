@@ -13,6 +13,7 @@ use binlog_types::SourceGap;
 use serde::Serialize;
 
 use crate::context::Context;
+use crate::report;
 
 type ArcContext = Arc<Context>;
 
@@ -23,16 +24,23 @@ const FAILURE: i32 = 3;
 pub(crate) fn router(context: ArcContext) -> Router {
     let guard = context.settings.http_guard.clone();
     let original_routes = Router::new()
+        .route("/", get(page))
         .route("/status", get(status))
         .route("/commit_ts", get(commit_ts))
         .route("/state/{node}/{action}", put(state));
     let guarded_routes = Router::new().route("/skip/{commit_ts}", put(skip));
     Router::new()
         .route("/metrics", get(metrics))
+        .merge(binlog_monitor::assets())
         .merge(guard.protect_originals(original_routes))
         .merge(guard.protect(guarded_routes))
         .fallback(not_found)
         .with_state(context)
+}
+
+/// `GET /`: the drainer's state, for people.
+async fn page(State(context): State<ArcContext>) -> Response {
+    report::current(&context).page()
 }
 
 /// The reply to `GET /status`: the original's fields, then new ones.
@@ -45,7 +53,7 @@ struct Status {
     last_ts: u64,
     ts_map: &'static str,
     state: &'static str,
-    /// What the stream is waiting for, for example the pump that is furthest behind.
+    /// What the drainer is waiting for, for example the destination, or the pump that is furthest behind.
     waits_for: String,
     /// For each unreachable pump, the seconds that it has been unreachable. Replication cannot advance past the
     /// position of any of these pumps.
@@ -145,7 +153,7 @@ fn request_action(context: &Context, node: &str, action: &str) -> Result<(), Str
 }
 
 async fn metrics(State(context): State<ArcContext>) -> Response {
-    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], context.metrics.text())
+    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], report::metrics_text(&context))
         .into_response()
 }
 

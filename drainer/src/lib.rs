@@ -33,6 +33,7 @@ mod pump_discovery;
 mod reader_state;
 mod registrar;
 mod relay;
+mod report;
 mod run;
 mod serve;
 mod settings;

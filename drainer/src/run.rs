@@ -22,7 +22,7 @@ use crate::metrics::Metrics;
 use crate::reader_state::ReaderStateFile;
 use crate::relay::{self, Blocking, run_blocking};
 use crate::settings::Settings;
-use crate::{Config, Error, action_log, fetch, kafka, pump_discovery, registrar, serve};
+use crate::{Config, Error, action_log, fetch, kafka, pump_discovery, registrar, report, serve};
 
 /// How many decoded batches may wait between the fetching and the applying task. The memory budget limits
 /// them, too.
@@ -177,11 +177,12 @@ impl Drainer {
             let (context, stop) = (Arc::clone(&context), stop_serving.clone());
             tokio::spawn(async move {
                 let gather_context = Arc::clone(&context);
-                let gather = move || gather_context.metrics.text();
+                let gather = move || report::metrics_text(&gather_context);
                 let push = binlog_cli::push_metrics(&address, context.node.id().as_str(), interval, gather);
                 stop.run_until_cancelled(push).await;
             });
         }
+        tokio::spawn(report::run(Arc::clone(&context)));
         let applier = Applier::new(Arc::clone(&context), sink, relay, checkpoint, start_receiver);
         Drainer {
             addr,

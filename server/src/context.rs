@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use binlog_cluster::{JobRequests, Registry, RunningNode};
+use binlog_cluster::{JobRequests, NodeState, Registry, RunningNode};
 use binlog_history::History;
+use binlog_monitor::{Disk, Peer, Sample, StoreReport};
 use binlog_storage::Store;
 use binlog_types::{ClockHandle, ClusterId, JobId, SchemaVersion, Ts};
 use parking_lot::Mutex;
@@ -46,6 +47,7 @@ pub(crate) struct Context {
     /// Why the capture does not advance. None if it does, or if the pump receives binlogs.
     pub(crate) capture_problem: Mutex<Option<String>>,
     pub(crate) metrics: Metrics,
+    pub(crate) samples: Samples,
     pub(crate) disk: DiskSpace,
     pub(crate) gc: GcTrigger,
     pub(crate) drain: DrainControl,
@@ -62,6 +64,17 @@ impl Context {
     /// The time since `start`, by the monotonic clock.
     pub(crate) fn elapsed_since(&self, start: Duration) -> Duration {
         self.clock.monotonic().saturating_sub(start)
+    }
+
+    /// Why the pump refuses prewrites. None: it accepts them.
+    pub(crate) fn why_not_ready(&self) -> Option<String> {
+        if let Some(reason) = self.store.poison_reason() {
+            Some(format!("the pump refuses writes until it is restarted: {reason}"))
+        } else if self.node.state() != NodeState::Online {
+            Some(format!("the node is {}", self.node.state()))
+        } else {
+            self.disk.shortage().map(|shortage| shortage.to_string())
+        }
     }
 
     pub(crate) fn registration_ts(&self) -> Ts {
@@ -158,6 +171,14 @@ impl fmt::Display for DiskShortage {
         let DiskShortage { available, limit } = self;
         write!(f, "no available space, available: {available}, StopWriteAtAvailableSpace: {limit}")
     }
+}
+
+/// What background tasks read for [`crate::report`].
+#[derive(Debug, Default)]
+pub(crate) struct Samples {
+    pub(crate) store: Sample<StoreReport>,
+    pub(crate) disk: Sample<Disk>,
+    pub(crate) peers: Sample<Vec<Peer>>,
 }
 
 /// Counts for the status line in the log.

@@ -2,26 +2,38 @@
 
 use std::time::Duration;
 
-use crate::context::{DiskShortage, SharedContext};
-use crate::free_space::FreeSpace;
+use binlog_monitor::Disk;
 
-const MEASURE_INTERVAL: Duration = Duration::from_secs(3);
+use crate::context::{Context, DiskShortage, SharedContext};
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How often GC runs while the disk is full.
 const GC_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Measures the free space every three seconds, until the pump stops. While there is too little, runs GC every minute.
+/// Runs until the pump stops.
 pub(crate) async fn run(context: SharedContext) {
+    let measured = context.clone();
+    let measuring = context.samples.disk.keep_reading_blocking("the disk", move || measure(&measured));
+    context.stop.run_until_cancelled(async { tokio::join!(measuring, watch_shortage(&context)) }).await;
+}
+
+fn measure(context: &Context) -> Result<Disk, String> {
+    let path = context.settings.data_dir.clone();
+    let space = context.settings.space_probe.measure(&path).map_err(|error| {
+        tracing::error!(%error, "get storage size failed");
+        error.to_string()
+    })?;
+    context.disk.record(space.available);
+    for (kind, bytes) in [("available", space.available), ("capacity", space.capacity)] {
+        context.metrics.storage_size.with_label_values(&[kind]).set(i64::try_from(bytes).unwrap_or(i64::MAX));
+    }
+    Ok(Disk { path, space, reserve: context.settings.min_free_bytes })
+}
+
+/// While there is too little space, runs GC every minute.
+async fn watch_shortage(context: &Context) {
     let (mut is_full, mut gc_requested_at) = (false, None);
     loop {
-        match context.settings.space_probe.measure(&context.settings.data_dir) {
-            Ok(FreeSpace { available, capacity }) => {
-                context.disk.record(available);
-                let gauge = &context.metrics.storage_size;
-                gauge.with_label_values(&["available"]).set(i64::try_from(available).unwrap_or(i64::MAX));
-                gauge.with_label_values(&["capacity"]).set(i64::try_from(capacity).unwrap_or(i64::MAX));
-            }
-            Err(error) => tracing::error!(%error, "get storage size failed"),
-        }
         match context.disk.shortage() {
             Some(DiskShortage { available, limit }) => {
                 if !is_full {
@@ -44,9 +56,6 @@ pub(crate) async fn run(context: SharedContext) {
             }
             None => {}
         }
-        tokio::select! {
-            () = context.stop.cancelled() => return,
-            () = tokio::time::sleep(MEASURE_INTERVAL) => {}
-        }
+        tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }

@@ -34,6 +34,20 @@ pub(crate) struct DrainStatus {
     error: String,
 }
 
+impl DrainStatus {
+    /// What keeps the pump from going offline, in words.
+    pub(crate) fn waits_for(&self) -> String {
+        if !self.error.is_empty() {
+            return self.error.clone();
+        }
+        if self.drainers.is_empty() {
+            return format!("the outcomes of its prewrites (unresolved: {})", self.open_transactions);
+        }
+        let names: Vec<&str> = self.drainers.iter().map(|drainer| drainer.node_id.as_str()).collect();
+        format!("drainers that have not read all its binlogs: {}", names.join(", "))
+    }
+}
+
 /// A drainer that has not read all binlogs of this pump.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]

@@ -4,14 +4,7 @@ use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
-/// The space of a file system, in bytes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FreeSpace {
-    /// What the pump can still use.
-    pub available: u64,
-    /// The size of the file system.
-    pub capacity: u64,
-}
+use binlog_monitor::FreeSpace;
 
 type Measure = dyn Fn(&Path) -> std::io::Result<FreeSpace> + Send + Sync;
 
@@ -32,13 +25,7 @@ impl SpaceProbe {
 
 impl Default for SpaceProbe {
     fn default() -> Self {
-        Self::new(|dir| {
-            let stat = rustix::fs::statvfs(dir)?;
-            Ok(FreeSpace {
-                available: stat.f_bavail * stat.f_frsize,
-                capacity: stat.f_blocks * stat.f_frsize,
-            })
-        })
+        Self::new(FreeSpace::of)
     }
 }
 

@@ -23,7 +23,7 @@ use crate::archive::uploads;
 use crate::budget::Budget;
 use crate::cluster_access::{ClusterAccess, connect_to_cluster};
 use crate::config::{Config, Settings};
-use crate::context::{CallCounts, Context, DiskSpace, GcTrigger, SchemaNotifier, SharedContext};
+use crate::context::{CallCounts, Context, DiskSpace, GcTrigger, Samples, SchemaNotifier, SharedContext};
 use crate::data_dir::DataDir;
 use crate::drain::{self, DrainControl, DrainResult};
 use crate::error::{Error, FIRST_TSO_ACTION, REGISTER_ACTION};
@@ -35,8 +35,8 @@ use crate::serve::Services;
 use crate::takeover::Takeover;
 use crate::watermark::WatermarkNotifier;
 use crate::{
-    capture, disk_monitor, gc, hold, indexer, known_pumps, registrar, resolver, schema_follower, status_log,
-    timestamps,
+    capture, disk_monitor, gc, hold, indexer, known_pumps, registrar, report, resolver, schema_follower,
+    status_log, timestamps,
 };
 
 /// How long open requests may take when the pump stops.
@@ -156,6 +156,7 @@ async fn start_unless_shutdown(config: Config, shutdown: impl Future<Output = ()
         schema: SchemaNotifier::new(&store, clock.clone()),
         capture_problem: Mutex::default(),
         metrics,
+        samples: Samples::default(),
         disk: DiskSpace::new(settings.min_free_bytes),
         gc: GcTrigger::default(),
         drain: DrainControl::default(),
@@ -350,6 +351,7 @@ impl Pump {
     ) -> Result<(), Error> {
         let context = &self.context;
         self.tasks.spawn(registrar::hold_name(context.clone(), lease));
+        self.tasks.spawn(report::run(context.clone()));
         // Start this before `register`, which may wait until every drainer is notified. Drainers that know this pump earlier already wait for
         // its watermark, so it has to advance.
         self.tasks.spawn(timestamps::run(context.clone()));
@@ -374,8 +376,8 @@ impl Pump {
         if let Some((address, interval)) = context.settings.metrics_push.clone() {
             let context = context.clone();
             self.tasks.spawn(async move {
-                let metrics = context.metrics.clone();
-                let gather = move || metrics.to_text().unwrap_or_else(|e| format!("# {e}\n"));
+                let reported = context.clone();
+                let gather = move || report::metrics_text(&reported).unwrap_or_else(|e| format!("# {e}\n"));
                 let instance = context.node.id().as_str();
                 let push = binlog_cli::push_metrics(&address, instance, interval, gather);
                 context.stop.run_until_cancelled(push).await;

@@ -6,6 +6,7 @@ mod first_start;
 mod kafka;
 mod large;
 mod original;
+mod page;
 mod program;
 mod replicate;
 mod selection;

@@ -1,16 +1,21 @@
-//! Endpoints for monitoring: metrics, health and readiness.
+//! Endpoints for monitoring: the page, metrics, health and readiness.
 
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use binlog_cluster::NodeState;
 
 use super::text;
 use crate::context::SharedContext;
+use crate::report;
+
+/// `GET /`: the pump's state, for people.
+pub(super) async fn page(State(context): State<SharedContext>) -> Response {
+    report::current(&context).page()
+}
 
 pub(super) async fn metrics(State(context): State<SharedContext>) -> Response {
     // Some metrics read properties of RocksDB, which blocks.
-    let encoded = tokio::task::spawn_blocking(move || context.metrics.to_text()).await;
+    let encoded = tokio::task::spawn_blocking(move || report::metrics_text(&context)).await;
     match encoded {
         Ok(Ok(body)) => {
             ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], body).into_response()
@@ -34,14 +39,8 @@ pub(super) async fn health(State(context): State<SharedContext>) -> Response {
 
 /// `GET /ready`: 200 if the pump accepts prewrites, otherwise 503 with the reason.
 pub(super) async fn ready(State(context): State<SharedContext>) -> Response {
-    let reason = if let Some(reason) = context.store.poison_reason() {
-        format!("the pump refuses writes until it is restarted: {reason}\n")
-    } else if context.node.state() != NodeState::Online {
-        format!("the node is {}\n", context.node.state())
-    } else if let Some(shortage) = context.disk.shortage() {
-        format!("{shortage}\n")
-    } else {
-        return text("ok\n");
-    };
-    (StatusCode::SERVICE_UNAVAILABLE, text(reason)).into_response()
+    match context.why_not_ready() {
+        Some(reason) => (StatusCode::SERVICE_UNAVAILABLE, text(reason + "\n")).into_response(),
+        None => text("ok\n"),
+    }
 }

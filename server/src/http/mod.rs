@@ -18,6 +18,7 @@ const TEXT_TYPE: &str = "text/plain; charset=utf-8";
 pub(crate) fn router(context: SharedContext) -> Router {
     let guard = context.settings.http_guard.clone();
     let originals = Router::new()
+        .route("/", get(health::page))
         .route("/status", get(status::status))
         .route("/drainers", get(status::drainers))
         .route("/state/{node}/{action}", put(state::apply))
@@ -29,6 +30,7 @@ pub(crate) fn router(context: SharedContext) -> Router {
         .route("/metrics", get(health::metrics))
         .route("/health", get(health::health))
         .route("/ready", get(health::ready))
+        .merge(binlog_monitor::assets())
         .merge(guard.protect_originals(originals))
         .merge(guard.protect(protected))
         .fallback(not_found)

@@ -1,5 +1,7 @@
 //! The HTTP endpoints, as scripts use them.
 
+use std::time::{Duration, Instant};
+
 use binlog_cluster::{EmbeddedCluster, NodeKind, NodeState};
 use binlog_server::Config;
 use binlog_testkit::relay_from_outside;
@@ -23,6 +25,19 @@ async fn request_with(addr: &str, method: &str, path: &str, headers: &str) -> St
     let mut reply = String::new();
     stream.read_to_string(&mut reply).await.unwrap();
     reply
+}
+
+/// Asks for `path` until the reply has `text`.
+pub(crate) async fn reply_with(pump: &TestPump, path: &str, text: &str) -> String {
+    let start = Instant::now();
+    loop {
+        let reply = request(&pump.addr, "GET", path).await;
+        if reply.contains(text) {
+            return reply;
+        }
+        assert!(start.elapsed() < Duration::from_secs(60), "no {text:?} in {reply}");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
 }
 
 fn body(reply: &str) -> &str {
@@ -100,7 +115,8 @@ async fn a_close_ends_offline_and_a_signal_paused() {
 async fn metrics_health_and_gc() {
     let mut pump = TestPump::start().await;
     pump.client.transaction(1, 10).await;
-    let metrics = request(&pump.addr, "GET", "/metrics").await;
+    // The pump measures its disk in the background.
+    let metrics = reply_with(&pump, "/metrics", "binlog_node_disk_room_bytes").await;
     for name in [
         "binlog_pump_rpc_duration_seconds_bucket{label=\"succ\",method=\"WriteBinlog\",le=\"5e-05\"}",
         "binlog_pump_rpc_duration_seconds_count{label=\"succ\",method=\"WriteBinlog\"} 2",
@@ -111,6 +127,12 @@ async fn metrics_health_and_gc() {
         "process_resident_memory_bytes",
     ] {
         assert!(metrics.contains(name), "{name} is missing in\n{metrics}");
+    }
+    let mut series = std::collections::HashSet::new();
+    for (name, _) in
+        body(&metrics).lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.rsplit_once(' '))
+    {
+        assert!(series.insert(name), "{name} is there twice");
     }
     assert_eq!(body(&request(&pump.addr, "GET", "/health").await), "ok\n");
     assert_eq!(body(&request(&pump.addr, "GET", "/ready").await), "ok\n");
@@ -143,6 +165,7 @@ async fn guarded_paths_need_the_token() {
         assert!(refused.starts_with("HTTP/1.1 403") && refused.contains("\"code\": 3"), "{path}: {refused}");
     }
     let open = [
+        ("GET", "/"),
         ("GET", "/status"),
         ("GET", "/drainers"),
         ("GET", "/metrics"),
@@ -167,7 +190,8 @@ async fn guarded_paths_need_the_token() {
     let settings = Config { http_guard_all: true, ..config(&root) };
     let pump = TestPump::start_with(root, settings).await;
     let outside = relay_from_outside(&pump.addr).unwrap().to_string();
-    for (method, path) in [("GET", "/status"), ("PUT", "/state/pump-1/close"), ("POST", "/debug/gc/trigger")]
+    for (method, path) in
+        [("GET", "/"), ("GET", "/status"), ("PUT", "/state/pump-1/close"), ("POST", "/debug/gc/trigger")]
     {
         let refused = request(&outside, method, path).await;
         assert!(refused.starts_with("HTTP/1.1 403"), "{path}: {refused}");

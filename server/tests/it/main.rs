@@ -14,6 +14,7 @@ mod index;
 mod life;
 mod memory;
 mod original_replies;
+mod page;
 mod pull;
 mod replay;
 mod requests;

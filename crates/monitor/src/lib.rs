@@ -1,0 +1,17 @@
+//! What a pump or a drainer reports about itself: its web page, and the metrics for alerts.
+//!
+//! A node makes a [`Report`] from what it has in memory. [`Report::page`] and [`Report::metrics`] show it. A
+//! [`Sample`] reads in the background whatever can block: the store, the disk, the registry.
+//!
+//! **Invariant:** the page answers while the store, the registry or the destination does not.
+
+mod disk;
+mod metrics;
+mod page;
+mod report;
+mod sample;
+
+pub use disk::{Disk, FreeSpace};
+pub use page::assets;
+pub use report::{DrainerReport, GapList, Peer, PumpReport, Report, Role, Source, StoreReport};
+pub use sample::Sample;

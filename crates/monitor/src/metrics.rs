@@ -1,0 +1,90 @@
+//! The metrics that the alerts need. docs/monitoring.md lists them.
+//!
+//! Each has the labels `cluster_id`, `kind` and `node_id`, so the rules work with any scrape configuration.
+
+use binlog_cluster::{NodeKind, NodeState};
+use binlog_types::{CommitTs, NodeId};
+use prometheus::{GaugeVec, Opts, Registry, TextEncoder};
+
+use crate::{PumpReport, Report, Role};
+
+impl Report {
+    /// The metrics in Prometheus' text format.
+    ///
+    /// # Errors
+    /// Only by a defect in a name or a label.
+    pub fn metrics(&self) -> Result<String, prometheus::Error> {
+        let gauges = Gauges { registry: Registry::new(), report: self };
+        let positions = gauges.family(
+            "binlog_node_position_timestamp_seconds",
+            "The watermark of a pump, or the checkpoint of a drainer. A pump also reports the other nodes in the registry.",
+            &["kind", "node_id", "state"],
+        )?;
+        let add_position = |kind: NodeKind, id: &NodeId, state: NodeState, position| {
+            let gauge = positions.with_label_values(&[&kind.to_string(), id.as_str(), state.as_str()]);
+            gauge.set(seconds(position));
+        };
+        add_position(self.kind(), &self.id, self.state, self.position);
+        let rooms = gauges.family(
+            "binlog_node_disk_room_bytes",
+            "How much the node can still write to this path.",
+            &["kind", "node_id", "path"],
+        )?;
+        for disk in &self.disks {
+            let labels = [self.kind().to_string(), self.id.to_string(), disk.path.display().to_string()];
+            rooms.with_label_values(&labels).set(disk.room() as f64);
+        }
+        if let Role::Pump(pump) = &self.role {
+            pump.peers.iter().for_each(|peer| add_position(peer.kind, &peer.id, peer.state, peer.position));
+            gauges.add_pump(pump)?;
+        }
+        TextEncoder::new().encode_to_string(&gauges.registry.gather())
+    }
+}
+
+struct Gauges<'a> {
+    registry: Registry,
+    report: &'a Report,
+}
+
+impl Gauges<'_> {
+    fn family(&self, name: &str, help: &str, labels: &[&str]) -> Result<GaugeVec, prometheus::Error> {
+        let options = Opts::new(name, help).const_label("cluster_id", self.report.cluster.to_string());
+        let family = GaugeVec::new(options, labels)?;
+        self.registry.register(Box::new(family.clone()))?;
+        Ok(family)
+    }
+
+    fn add_pump(&self, pump: &PumpReport) -> Result<(), prometheus::Error> {
+        let add = |name: &str, help: &str, value: f64| {
+            let family = self.family(name, help, &["kind", "node_id"])?;
+            family.with_label_values(&["pump", self.report.id.as_str()]).set(value);
+            Ok::<_, prometheus::Error>(())
+        };
+        add("binlog_pump_ready", "1 if /ready answers ok.", f64::from(u8::from(pump.is_ready)))?;
+        add(
+            "binlog_pump_retention_seconds",
+            "How long store and archive together keep binlogs.",
+            pump.retention.map_or(f64::INFINITY, |retention| retention.as_secs_f64()),
+        )?;
+        let Some(store) = &pump.store else { return Ok(()) };
+        add("binlog_pump_gaps", "The gaps in store and archive.", store.gaps.count as f64)?;
+        add(
+            "binlog_pump_newest_gap_timestamp_seconds",
+            "The end of the newest gap. 0: there is none.",
+            store.gaps.newest.first().map_or(0.0, |newest| seconds(newest.gap.range.through)),
+        )?;
+        if store.begins_after == CommitTs::ZERO {
+            return Ok(());
+        }
+        add(
+            "binlog_pump_history_start_timestamp_seconds",
+            "Store and archive together have the binlogs after this time.",
+            seconds(store.begins_after),
+        )
+    }
+}
+
+fn seconds(ts: CommitTs) -> f64 {
+    ts.ts().physical() as f64 / 1000.0
+}

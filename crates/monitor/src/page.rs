@@ -1,0 +1,229 @@
+//! The web page of a node.
+
+use std::time::Duration;
+
+use axum::Router;
+use axum::http::header;
+use axum::response::Response;
+use axum::routing::get;
+use binlog_cluster::NodeState;
+use binlog_page::{Link, Page, Tone, badge, facts, meter};
+use binlog_types::{ByteSize, CommitTs, utc};
+use maud::{Markup, html};
+
+use crate::{Disk, DrainerReport, GapList, PumpReport, Report, Role};
+
+/// A node that is further behind is marked. A drainer that writes to a bucket is a minute behind by default.
+const LATE: Duration = Duration::from_secs(120);
+
+/// The routes for the files that the page links to.
+pub fn assets<S: Clone + Send + Sync + 'static>() -> Router<S> {
+    let script = ([(header::CONTENT_TYPE, "text/javascript; charset=utf-8")], include_str!("refresh.js"));
+    binlog_page::assets().route("/refresh.js", get(script))
+}
+
+impl Report {
+    /// The page. It refreshes itself.
+    pub fn page(&self) -> Response {
+        let link = |label, href: &str| Link { label, href: href.to_owned() };
+        let page = Page {
+            title: format!("{} {}", self.kind(), self.id),
+            subject: format!("cluster {}", self.cluster),
+            links: vec![link("JSON", "/status"), link("Metrics", "/metrics")],
+            head: Some(html! {
+                script src="/refresh.js" defer {}
+                noscript { meta http-equiv="refresh" content="5"; }
+            }),
+        };
+        page.respond(&html! {
+            p.notice.bad id="silent" role="alert" hidden {
+                "The " (self.kind()) " does not answer. This is its last known state. If it has stopped, its log says why."
+            }
+            div id="report" { (self.content()) }
+        })
+    }
+
+    fn content(&self) -> Markup {
+        let state_tone = if self.state == NodeState::Online { Tone::Good } else { Tone::Warning };
+        html! {
+            h1 {
+                span.dim { (self.kind()) } " " (self.id) " " (badge(state_tone, self.state.as_str()))
+                @if !self.problems.is_empty() { " " (badge(Tone::Bad, "needs attention")) }
+            }
+            @for problem in &self.problems { p.notice.bad { (problem) } }
+            @match &self.role {
+                Role::Pump(pump) => (self.pump(pump)),
+                Role::Drainer(drainer) => (self.drainer(drainer)),
+            }
+            p.dim { "As of " (utc(self.now)) ". All times are in UTC." }
+        }
+    }
+
+    fn pump(&self, pump: &PumpReport) -> Markup {
+        let source = match (pump.captures, pump.is_ready) {
+            (true, _) => html! { "captured from TiKV" },
+            (false, true) => badge(Tone::Good, "accepted"),
+            (false, false) => badge(Tone::Bad, "refused"),
+        };
+        let mut progress = vec![("Writes", source)];
+        progress.extend(self.position_facts("Watermark"));
+        let mut history = Vec::new();
+        if let Some(store) = &pump.store {
+            progress.push(("Unresolved", html! { (store.unresolved) }));
+            history.push(("Length", self.age_text(store.begins_after)));
+            history.push(("Begins after", time(store.begins_after)));
+            history.push(("Gaps", gap_count(&store.gaps)));
+        }
+        history.push(("Retention", html! { (pump.retention.map_or("for ever".to_owned(), span)) }));
+        let archive = pump.archive_lag.map_or("none".to_owned(), |lag| format!("{} behind", span(lag)));
+        history.push(("Archive", html! { (archive) }));
+        history.extend(pump.hold_end.map(|end| ("Hold until", time(end.into()))));
+        let peers: Vec<_> = pump.peers.iter().filter(|peer| peer.state != NodeState::Offline).collect();
+        html! {
+            (self.cards(progress, "History", history))
+            @if let Some(store) = &pump.store { (gap_table("Gaps", &store.gaps)) }
+            h2 { "Other nodes in the registry" }
+            @if peers.is_empty() { p.dim { "None." } } @else {
+                table {
+                    tr { th { "Node" } th { "Address" } th { "Last state" } th { "Position" } th.number { "Lag" } }
+                    @for peer in peers {
+                        tr {
+                            td { span.dim { (peer.kind) } " " (peer.id) }
+                            td { (peer.host) }
+                            td { (peer.state) }
+                            td { (time(peer.position)) }
+                            td.number { (self.lag(peer.position)) }
+                        }
+                    }
+                }
+            }
+        }
+    }
+
+    fn drainer(&self, drainer: &DrainerReport) -> Markup {
+        let destination = vec![
+            ("Writes to", html! { (drainer.destination) }),
+            ("Accepted gaps", gap_count(&drainer.gaps)),
+            ("Orders to skip", html! { (drainer.skips) }),
+        ];
+        html! {
+            (self.cards(self.position_facts("Checkpoint").into(), "Destination", destination))
+            (gap_table("Accepted gaps", &drainer.gaps))
+            h2 { "Pumps" }
+            @if drainer.sources.is_empty() { p.dim { "None." } } @else {
+                table style="white-space: nowrap" {
+                    tr { th { "Pump" } th { "Address" } th { "Connection" } th { "Received up to" } th.number { "Lag" } th { "Activity" } }
+                    @for source in &drainer.sources {
+                        tr {
+                            td { (source.id) }
+                            td { (source.host) }
+                            td {
+                                @match source.unreachable_for {
+                                    None => (badge(Tone::Good, "connected")),
+                                    Some(time) => (badge(Tone::Bad, &format!("none for {}", span(time)))),
+                                }
+                            }
+                            td { (time(source.position)) }
+                            td.number { (self.lag(source.position)) }
+                            td.dim style="white-space: normal" { (source.activity) }
+                        }
+                    }
+                }
+            }
+        }
+    }
+
+    fn cards(&self, progress: Vec<(&str, Markup)>, title: &str, more: Vec<(&str, Markup)>) -> Markup {
+        html! {
+            div.cards {
+                section.card { h3 { "Progress" } (facts(progress)) }
+                section.card { h3 { (title) } (facts(more)) }
+                section.card {
+                    h3 { "Disk" }
+                    @for place in &self.disks { (disk(place)) }
+                    @if self.disks.is_empty() { span.dim { "Not measured yet." } }
+                }
+            }
+            h2 { "Waits for" }
+            p.notice.plain { (self.waits_for) }
+        }
+    }
+
+    fn position_facts(&self, name: &'static str) -> [(&'static str, Markup); 3] {
+        [("Lag", self.lag(self.position)), (name, time(self.position)), ("As TSO", html! { (self.position) })]
+    }
+
+    fn lag(&self, position: CommitTs) -> Markup {
+        let is_late = position > CommitTs::ZERO && self.age(position) > LATE;
+        html! { (self.age_text(position)) @if is_late { " " (badge(Tone::Warning, "behind")) } }
+    }
+
+    fn age_text(&self, ts: CommitTs) -> Markup {
+        html! { @if ts == CommitTs::ZERO { "not known" } @else { (span(self.age(ts))) } }
+    }
+}
+
+fn disk(disk: &Disk) -> Markup {
+    let (available, capacity) = (disk.space.available, disk.space.capacity);
+    let (tone, note) = match disk.room() {
+        0 => (Tone::Bad, Some("full")),
+        room if room < capacity / 10 => (Tone::Warning, Some("nearly full")),
+        _ => (Tone::Good, None),
+    };
+    let mut lines = vec![
+        ("Path", html! { code { (disk.path.display()) } }),
+        (
+            "Free",
+            html! {
+                (ByteSize(available)) " of " (ByteSize(capacity))
+                @if let Some(note) = note { " " (badge(tone, note)) }
+            },
+        ),
+    ];
+    if disk.reserve > 0 {
+        lines.push(("Stops at", html! { (ByteSize(disk.reserve)) " free" }));
+    }
+    html! { (facts(lines)) (meter(tone, 1.0 - available as f64 / capacity.max(1) as f64)) }
+}
+
+fn gap_count(gaps: &GapList) -> Markup {
+    html! { @if gaps.count == 0 { "none" } @else { (gaps.count) " " (badge(Tone::Bad, "binlogs are missing")) } }
+}
+
+fn gap_table(title: &str, gaps: &GapList) -> Markup {
+    html! {
+        @if gaps.count > 0 {
+            h2 { (title) @if gaps.count > gaps.newest.len() { ": the newest " (gaps.newest.len()) " of " (gaps.count) } }
+            table {
+                tr { th { "After" } th { "Through" } th { "Pump" } th { "Reason" } }
+                @for gap in &gaps.newest {
+                    tr {
+                        @for end in [gap.gap.range.after, gap.gap.range.through] {
+                            td {
+                                @if end == CommitTs::ZERO { "the beginning" } @else { (utc(end.ts())) }
+                                br;
+                                code.dim { (end) }
+                            }
+                        }
+                        td { (gap.holder) }
+                        td { (gap.gap.reason) }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn time(ts: CommitTs) -> Markup {
+    html! { @if ts == CommitTs::ZERO { "none yet" } @else { (utc(ts.ts())) } }
+}
+
+/// A duration in its two largest units.
+fn span(duration: Duration) -> String {
+    match duration.as_secs() {
+        0..60 => format!("{:.1} s", duration.as_secs_f64()),
+        seconds @ 60..3600 => format!("{} min {} s", seconds / 60, seconds % 60),
+        seconds @ 3600..86_400 => format!("{} h {} min", seconds / 3600, seconds % 3600 / 60),
+        seconds => format!("{} d {} h", seconds / 86_400, seconds % 86_400 / 3600),
+    }
+}

@@ -1,0 +1,119 @@
+//! What the drainer reports about itself, on its page and in the metrics for alerts.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use binlog_monitor::{Disk, DrainerReport, FreeSpace, Report, Role, Source};
+use binlog_pull::MemberStatus;
+use binlog_sink::Destination;
+use binlog_types::ClusterId;
+
+use crate::context::Context;
+use crate::destination::Output;
+use crate::kafka;
+use crate::settings::Settings;
+
+/// A pump that is unreachable for a shorter time may just be restarting.
+const UNREACHABLE_AFTER: Duration = Duration::from_secs(3);
+
+/// Keeps the sample of the disks fresh, until the drainer stops.
+pub(crate) async fn run(context: Arc<Context>) {
+    let paths = written_paths(&context.settings);
+    let measure = |path: &PathBuf| match FreeSpace::of(path) {
+        Ok(space) => Ok(Disk { path: path.clone(), space, reserve: 0 }),
+        Err(error) => Err(format!("{}: {error}", path.display())),
+    };
+    let disks = context.disks.keep_reading_blocking("the disk", move || paths.iter().map(measure).collect());
+    context.stop.run_until_cancelled(disks).await;
+}
+
+fn written_paths(settings: &Settings) -> Vec<PathBuf> {
+    let destination = match &settings.destination {
+        Output::Files(files) if files.upload.is_none() => Some(&files.dir),
+        Output::Database(database) => match database.as_ref() {
+            Destination::Sqlite(file) => Some(file),
+            Destination::MySql(_) => None,
+        },
+        Output::Files(_) | Output::Topic(_) => None,
+    };
+    let others = destination.into_iter().chain(settings.relay.as_ref().map(|relay| &relay.dir));
+    let others = others.filter(|path| !path.starts_with(&settings.data_dir));
+    [&settings.data_dir].into_iter().chain(others).cloned().collect()
+}
+
+/// The drainer's state now. This waits for neither the destination nor the network.
+pub(crate) fn current(context: &Context) -> Report {
+    let members = context.stream_status().map(|status| status.members()).unwrap_or_default();
+    let problems = members.iter().filter_map(unreachable).chain(context.disks.problem()).collect();
+    let sources = members.into_iter().map(|member| Source {
+        id: member.id,
+        host: member.host,
+        position: member.complete_through,
+        activity: member.activity,
+        unreachable_for: member.unreachable_for,
+    });
+    Report {
+        cluster: context.cluster.id,
+        id: context.node.id().clone(),
+        state: context.node.state(),
+        now: context.approximate_now(),
+        position: context.position(),
+        waits_for: context.waits_for(),
+        problems,
+        disks: context.disks.value().unwrap_or_default(),
+        role: Role::Drainer(DrainerReport {
+            destination: without_credentials(&context.settings.destination, context.cluster.id),
+            sources: sources.collect(),
+            gaps: context.reader_state.accepted_gaps().into_iter().collect(),
+            skips: context.reader_state.skips().len(),
+        }),
+    }
+}
+
+/// All metrics in Prometheus' text format.
+pub(crate) fn metrics_text(context: &Context) -> String {
+    let for_alerts = current(context).metrics().unwrap_or_else(|error| format!("# {error}\n"));
+    context.metrics.text() + for_alerts.as_str()
+}
+
+fn unreachable(pump: &MemberStatus) -> Option<String> {
+    pump.unreachable_for.filter(|time| *time >= UNREACHABLE_AFTER)?;
+    let effect = if pump.is_replica { "" } else { ", so replication waits for it" };
+    Some(format!("Pump {} does not answer{effect}. Start it again, or check the network.", pump.id))
+}
+
+fn without_credentials(destination: &Output, cluster: ClusterId) -> String {
+    match destination {
+        Output::Database(database) => match database.as_ref() {
+            Destination::Sqlite(file) => format!("SQLite file {}", file.display()),
+            Destination::MySql(server) => match &server.socket {
+                Some(socket) => format!("database at {socket}"),
+                None => format!("database at {}, port {}", server.host, server.port),
+            },
+        },
+        Output::Files(files) => match &files.upload {
+            Some(upload) => format!("binlog files in {}", upload.url.without_options()),
+            None => format!("binlog files in {}", files.dir.display()),
+        },
+        Output::Topic(topic) => {
+            format!("Kafka topic {}", kafka::of_cluster(topic.as_ref().clone(), cluster).producer.topic)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Config;
+
+    #[test]
+    fn the_destination_is_shown_without_its_account() {
+        let mut config = Config { addr: "127.0.0.1:8249".to_owned(), ..Config::default() };
+        config.syncer.db_type = "mysql".to_owned();
+        let to = &mut config.syncer.to;
+        (to.host, to.user, to.password) = ("db".to_owned(), "ann".to_owned(), "s3cret".to_owned());
+        let destination = config.check(|_| None).unwrap().destination;
+        assert_eq!(without_credentials(&destination, ClusterId(1)), "database at db, port 3306");
+    }
+}
