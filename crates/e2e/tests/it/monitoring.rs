@@ -1,0 +1,208 @@
+//! The alert rules and the dashboard in `packaging/monitoring`, with a real Prometheus.
+
+use std::fs;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpListener;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use binlog_e2e::program;
+use binlog_proto::binlog::{Binlog, BinlogType};
+use binlog_testkit::{Client, Process, free_port};
+use serde_json::{Value, json};
+
+use crate::support::{start_drainer, start_pumps_with};
+
+const LIMIT: Duration = Duration::from_secs(90);
+
+fn shipped(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../packaging/monitoring").join(name)
+}
+
+/// Returns the standard output of a command that must succeed.
+fn succeed(command: &mut Command) -> String {
+    let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}; run ./dev test"));
+    let [out, err] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
+    assert!(output.status.success(), "{command:?}:\n{out}{err}");
+    out
+}
+
+#[test]
+fn each_alert_fires_and_stays_quiet_as_its_cases_say() {
+    succeed(Command::new("promtool").args(["check", "rules", "--lint-fatal"]).arg(shipped("alerts.yml")));
+    let cases = ["cases-minutes.yml", "cases-days.yml"].map(shipped);
+    succeed(Command::new("promtool").args(["test", "rules"]).args(cases));
+}
+
+struct Prometheus {
+    port: u16,
+    _process: Process,
+}
+
+impl Prometheus {
+    /// Uses the shipped rules, but waits seconds where they wait minutes.
+    fn start(folder: &Path, targets: &[String]) -> Self {
+        let rules = fs::read_to_string(shipped("alerts.yml")).unwrap();
+        assert!(rules.contains("binlog:lag_seconds > 600"));
+        let rules = rules.replace("binlog:lag_seconds > 600", "binlog:lag_seconds > 5");
+        let rules: Vec<&str> = rules.lines().filter(|line| !line.trim().starts_with("for:")).collect();
+        fs::write(folder.join("alerts.yml"), rules.join("\n")).unwrap();
+        let config = json!({
+            "global": { "scrape_interval": "1s", "evaluation_interval": "1s" },
+            "rule_files": ["alerts.yml"],
+            "scrape_configs": [{ "job_name": "any", "static_configs": [{ "targets": targets }] }],
+        });
+        fs::write(folder.join("prometheus.yml"), config.to_string()).unwrap();
+        let port = free_port();
+        let args = [
+            format!("--config.file={}", folder.join("prometheus.yml").display()),
+            format!("--storage.tsdb.path={}", folder.join("prometheus").display()),
+            format!("--web.listen-address=127.0.0.1:{port}"),
+        ];
+        let mut process = Process::start("prometheus", args).unwrap();
+        process.wait_for_output("Server is ready", LIMIT).unwrap();
+        Prometheus { port, _process: process }
+    }
+
+    fn ask(&self, path: &str, parameter: &str) -> Value {
+        let url = format!("http://127.0.0.1:{}/api/v1/{path}", self.port);
+        let args = ["-sS", "--noproxy", "*", "--get", "--data-urlencode", parameter, &url];
+        let mut reply: Value = serde_json::from_str(&succeed(Command::new("curl").args(args))).unwrap();
+        assert_eq!(reply["status"], "success", "{parameter}: {reply}");
+        reply["data"].take()
+    }
+
+    fn has_result(&self, expression: &str) -> bool {
+        self.ask("query", &format!("query={expression}"))["result"] != json!([])
+    }
+
+    fn wait_for_result(&self, expression: &str) {
+        wait_for(expression, || self.has_result(expression));
+    }
+
+    fn wait_for_alert(&self, name: &str, summary: &str) {
+        wait_for(&format!("{name} with {summary:?}"), || {
+            let alerts = self.ask("alerts", "")["alerts"].take();
+            let is_it = |alert: &Value| {
+                let text = alert["annotations"]["summary"].as_str().unwrap();
+                alert["labels"]["alertname"] == name && alert["state"] == "firing" && text.contains(summary)
+            };
+            alerts.as_array().unwrap().iter().any(is_it)
+        });
+    }
+}
+
+fn wait_for(what: &str, is_found: impl Fn() -> bool) {
+    let start = Instant::now();
+    while !is_found() {
+        assert!(start.elapsed() < LIMIT, "Prometheus has no {what}");
+        std::thread::sleep(Duration::from_millis(250));
+    }
+}
+
+/// Serves a file with metrics, as the textfile collector of the node exporter does. Returns the address.
+fn serve_file(path: PathBuf) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            BufReader::new(&stream).lines().map_while(Result::ok).find(String::is_empty);
+            let _ =
+                write!(stream, "HTTP/1.0 200 OK\r\n\r\n{}", fs::read_to_string(&path).unwrap_or_default());
+        }
+    });
+    address
+}
+
+/// The queries of the dashboard, with values for Grafana's variables.
+fn dashboard_queries() -> Vec<String> {
+    let dashboard: Value = serde_json::from_slice(&fs::read(shipped("dashboard.json")).unwrap()).unwrap();
+    let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
+    let targets = list(&dashboard["panels"]).into_iter().flat_map(|panel| list(&panel["targets"]));
+    let mut queries: Vec<String> =
+        targets.map(|target| target["expr"].as_str().unwrap().to_owned()).collect();
+    for variable in
+        list(&dashboard["templating"]["list"]).iter().filter(|variable| variable["type"] == "query")
+    {
+        let arguments = variable["query"].as_str().unwrap().strip_prefix("label_values(").unwrap();
+        let (series, label) = arguments.trim_end_matches(')').rsplit_once(", ").unwrap();
+        queries.push(format!("{},{label}!=\"\"}}", series.trim_end_matches('}')));
+    }
+    let values = [("$cluster", ".+"), ("$pump", ".+"), ("$drainer", ".+"), ("$__rate_interval", "1m")];
+    let fill = |query: String| values.iter().fold(query, |query, (name, value)| query.replace(name, value));
+    queries.into_iter().map(fill).collect()
+}
+
+/// Sends a commit that readers have already passed.
+fn make_gap(pump: &str) {
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let mut client = Client::connect(pump).await;
+        let commit_ts = client.hello.watermark as i64 - 1;
+        let late =
+            Binlog { tp: BinlogType::Commit as i32, start_ts: commit_ts - 1, commit_ts, ..Binlog::default() };
+        client.send(&late).await.unwrap_err();
+    });
+}
+
+#[test]
+fn alerts_fire_when_a_cluster_breaks_and_the_dashboard_has_data() {
+    let folder = tempfile::tempdir().unwrap();
+    let (folder, cluster) = (folder.path(), folder.path().join("cluster"));
+    let [pump_addr, drainer_addr] = [(); 2].map(|()| format!("127.0.0.1:{}", free_port()));
+    let drill_file = folder.join("drill.prom");
+    let prometheus =
+        Prometheus::start(folder, &[pump_addr.clone(), drainer_addr.clone(), serve_file(drill_file.clone())]);
+    fs::write(folder.join("pump.toml"), "[storage]\nstop-write-at-available-space = 0\n").unwrap();
+    let config = format!("-config={}", folder.join("pump.toml").display());
+    let mut pumps = start_pumps_with(folder, 1, &[&format!("-addr={pump_addr}"), &config]);
+    let to = format!("path = \"{}\"", folder.join("replica.sqlite").display());
+    let mut drainer = start_drainer(folder, "sqlite", &to, &[&format!("-addr={drainer_addr}")]);
+    succeed(
+        Command::new(program("tools"))
+            .args(["workload", "-seconds=1", "-sessions=1", "-cluster-dir"])
+            .arg(&cluster),
+    );
+    let drill = || {
+        let mut command = Command::new(program("reparo"));
+        command.args(["drill", "-from"]).arg(&cluster).arg("-metrics").arg(&drill_file);
+        command
+    };
+    succeed(&mut drill());
+
+    prometheus
+        .wait_for_result("binlog:pump_known and on () binlog_pump_gaps == 0 and on () reparo_drill_success");
+    // On a busy machine, the lag can be above five seconds, and the disk can fill.
+    prometheus.wait_for_result("absent(ALERTS{alertname!~\"BinlogLagGrows|BinlogDiskEnds\"})");
+
+    let queries = dashboard_queries();
+    assert!(queries.len() > 20, "{queries:?}");
+    let (of_alerts, others): (Vec<_>, Vec<_>) = queries.iter().partition(|query| query.contains("ALERTS"));
+    others.into_iter().for_each(|query| prometheus.wait_for_result(query));
+    let text = fs::read_to_string(shipped("alerts.yml")).unwrap() + &queries.join(" ");
+    let exported = prometheus.ask("label/__name__/values", "");
+    for word in text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_') {
+        let is_metric = ["binlog_", "reparo_", "process_"].iter().any(|prefix| word.starts_with(prefix));
+        assert!(
+            !is_metric || exported.as_array().unwrap().contains(&json!(word)),
+            "no program exports {word}"
+        );
+    }
+
+    // The drainer's own metrics end with it. The pump still reports it.
+    drainer.kill9();
+    prometheus.wait_for_result(&format!("up{{instance=\"{drainer_addr}\"}} == 0"));
+    prometheus.wait_for_alert("BinlogLagGrows", "drainer drainer-sqlite");
+    make_gap(&pump_addr);
+    prometheus.wait_for_alert("BinlogGap", "Pump pump0 of cluster");
+    assert!(!drill().output().unwrap().status.success());
+    prometheus.wait_for_alert("BinlogDrillFailed", "has failed");
+    of_alerts.into_iter().for_each(|query| prometheus.wait_for_result(query));
+    pumps[0].kill9();
+    prometheus.wait_for_alert("BinlogNoPumpTakesWrites", "No pump of cluster");
+
+    let groups = prometheus.ask("rules", "")["groups"].take();
+    for rule in groups.as_array().unwrap().iter().flat_map(|group| group["rules"].as_array().unwrap()) {
+        assert_eq!(rule["health"], "ok", "{rule}");
+    }
+}
