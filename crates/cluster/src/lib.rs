@@ -21,6 +21,7 @@ mod pd;
 mod registry;
 mod running_node;
 mod schema;
+mod tidb_server;
 mod tikv;
 mod tls;
 
@@ -35,5 +36,6 @@ pub use schema::{
     FollowError, JobRequests, POLL_INTERVAL, PollInterval, SchemaFollower, SchemaSnapshot, SchemaStorage,
     SchemaStorageError, compares_bytes,
 };
+pub use tidb_server::{BinlogStatus, TidbServer};
 pub use tikv::{CheckTxnStatus, KeyValue, SecondaryLocks, TikvClient, TxnStatus};
 pub use tls::grpc_client_tls;

@@ -18,7 +18,7 @@ use tracing::warn;
 
 pub use self::hold::Hold;
 pub use self::name_lease::{LeaseHolder, NameLease};
-use crate::{Error, NodeKind, NodeStatus};
+use crate::{Error, NodeKind, NodeStatus, TidbServer};
 
 /// A client of the registry. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -100,13 +100,13 @@ impl Registry {
         }
     }
 
-    /// The addresses of the running TiDB servers that send binlogs to pumps.
+    /// The running TiDB servers.
     ///
     /// # Errors
     /// When the registry cannot be reached.
-    pub async fn tidb_servers_with_binlog(&self) -> Result<Vec<String>, Error> {
+    pub async fn tidb_servers(&self) -> Result<Vec<TidbServer>, Error> {
         match &self.backend {
-            Backend::Etcd(etcd) => etcd.tidb_servers_with_binlog().await,
+            Backend::Etcd(etcd) => etcd.tidb_servers().await,
             Backend::Directory(_) => Ok(Vec::new()),
         }
     }

@@ -4,7 +4,7 @@
 //! twice.
 
 use binlog_capture::{Capture, check_stores};
-use binlog_cluster::{NodeKind, NodeState, NodeStatus, PdClient, Registry};
+use binlog_cluster::{BinlogStatus, NodeKind, NodeState, NodeStatus, PdClient, Registry, TidbServer};
 use binlog_storage::Store;
 use binlog_types::{CommitTs, utc};
 
@@ -35,10 +35,10 @@ pub(crate) async fn check_source(captures: bool, store: &Store, registry: &Regis
         )));
     }
     if captures {
-        let servers = registry
-            .tidb_servers_with_binlog()
-            .await
-            .map_err(Error::cluster("cannot list the TiDB servers"))?;
+        let servers =
+            registry.tidb_servers().await.map_err(Error::cluster("cannot list the TiDB servers"))?;
+        let senders = servers.iter().filter(|server| server.binlog_status == BinlogStatus::On);
+        let servers: Vec<String> = senders.map(TidbServer::address).collect();
         if !servers.is_empty() {
             return Err(Error::MixedSources(format!(
                 "TiDB still sends binlogs ({}): restart it with binlog.enable = false first",

@@ -23,7 +23,7 @@ use crate::backoff::Backoff;
 use crate::endpoint::{CONNECT_TIMEOUT, normalize_url, normalize_urls};
 use crate::error::status_text;
 use crate::tls::Tls;
-use crate::{Error, NodeKind, NodeStatus};
+use crate::{Error, NodeKind, NodeStatus, TidbServer};
 
 const KEY_PREFIX: &str = "/tidb-binlog/v1";
 /// The time limit of a call to one endpoint.
@@ -167,17 +167,12 @@ impl Etcd {
     }
 
     /// Reads the entries in which running TiDB servers describe themselves.
-    pub(super) async fn tidb_servers_with_binlog(&self) -> Result<Vec<String>, Error> {
+    pub(super) async fn tidb_servers(&self) -> Result<Vec<TidbServer>, Error> {
         let list = |mut client: Client| async move {
             client.get("/tidb/server/info/", Some(GetOptions::new().with_prefix())).await
         };
         let response = self.call("list", list).await?;
-        let servers = response.kvs().iter().filter_map(|pair| serde_json::from_slice(pair.value()).ok());
-        let senders = servers.filter(|server: &serde_json::Value| server["binlog_status"] == "On");
-        let address = |server: serde_json::Value| {
-            format!("{}:{}", server["ip"].as_str().unwrap_or("?"), server["listening_port"])
-        };
-        Ok(senders.map(address).collect())
+        Ok(response.kvs().iter().filter_map(|pair| serde_json::from_slice(pair.value()).ok()).collect())
     }
 
     async fn read(&self, key: &str) -> Result<etcd_client::GetResponse, Error> {

@@ -1,0 +1,50 @@
+//! The entry in which a running TiDB server describes itself in etcd.
+
+use serde::Deserialize;
+
+/// A running TiDB server. Its entry expires when it stops.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default)]
+pub struct TidbServer {
+    /// The name or the IP address at which others reach it.
+    pub ip: String,
+    /// The port for SQL.
+    pub listening_port: u16,
+    /// The port for HTTP.
+    pub status_port: u16,
+    /// For example `8.0.11-TiDB-v7.5.1`.
+    pub version: String,
+    /// Whether it sends binlogs. TiDB updates the entry when this changes.
+    pub binlog_status: BinlogStatus,
+}
+
+/// Whether a TiDB server sends binlogs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+pub enum BinlogStatus {
+    /// It sends them.
+    On,
+    /// `binlog.enable` is false.
+    Off,
+    /// It commits without binlogs, because a write has failed and `binlog.ignore-error` is true.
+    Skipping,
+    /// The entry does not say. TiDB 8.4 and later have no binlogs.
+    #[default]
+    #[serde(other)]
+    Unknown,
+}
+
+impl TidbServer {
+    /// The address for SQL, as `host:port`.
+    pub fn address(&self) -> String {
+        self.address_of(self.listening_port)
+    }
+
+    /// The address for HTTP, as `host:port`.
+    pub fn status_address(&self) -> String {
+        self.address_of(self.status_port)
+    }
+
+    fn address_of(&self, port: u16) -> String {
+        if self.ip.contains(':') { format!("[{}]:{port}", self.ip) } else { format!("{}:{port}", self.ip) }
+    }
+}
