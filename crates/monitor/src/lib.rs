@@ -11,7 +11,7 @@ mod page;
 mod report;
 mod sample;
 
+pub use binlog_page::assets;
 pub use disk::{Disk, FreeSpace};
-pub use page::assets;
 pub use report::{DrainerReport, GapList, Peer, PumpReport, Report, Role, Source, StoreReport};
 pub use sample::Sample;

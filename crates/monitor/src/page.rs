@@ -2,12 +2,9 @@
 
 use std::time::Duration;
 
-use axum::Router;
-use axum::http::header;
 use axum::response::Response;
-use axum::routing::get;
 use binlog_cluster::NodeState;
-use binlog_page::{Link, Page, Tone, badge, facts, meter};
+use binlog_page::{Link, Page, Tone, badge, facts, meter, refreshing};
 use binlog_types::{ByteSize, CommitTs, utc};
 use maud::{Markup, html};
 
@@ -15,12 +12,8 @@ use crate::{Disk, DrainerReport, GapList, PumpReport, Report, Role};
 
 /// A node that is further behind is marked. A drainer that writes to a bucket is a minute behind by default.
 const LATE: Duration = Duration::from_secs(120);
-
-/// The routes for the files that the page links to.
-pub fn assets<S: Clone + Send + Sync + 'static>() -> Router<S> {
-    let script = ([(header::CONTENT_TYPE, "text/javascript; charset=utf-8")], include_str!("refresh.js"));
-    binlog_page::assets().route("/refresh.js", get(script))
-}
+/// After this time without an answer, the page says that it is out of date.
+const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
 impl Report {
     /// The page. It refreshes itself.
@@ -30,17 +23,13 @@ impl Report {
             title: format!("{} {}", self.kind(), self.id),
             subject: format!("cluster {}", self.cluster),
             links: vec![link("JSON", "/status"), link("Metrics", "/metrics")],
-            head: Some(html! {
-                script src="/refresh.js" defer {}
-                noscript { meta http-equiv="refresh" content="5"; }
-            }),
+            head: Some(html! { noscript { meta http-equiv="refresh" content="5"; } }),
         };
-        page.respond(&html! {
-            p.notice.bad id="silent" role="alert" hidden {
-                "The " (self.kind()) " does not answer. This is its last known state. If it has stopped, its log says why."
-            }
-            div id="report" { (self.content()) }
-        })
+        let silence = format!(
+            "The {} does not answer. This is its last known state. If it has stopped, its log says why.",
+            self.kind()
+        );
+        page.respond(&refreshing(&self.content(), &silence, ANSWER_WITHIN))
     }
 
     fn content(&self) -> Markup {

@@ -83,5 +83,6 @@ impl Page {
 /// The routes for the files that the frame links to.
 pub fn assets<S: Clone + Send + Sync + 'static>() -> Router<S> {
     let style = ([(header::CONTENT_TYPE, "text/css; charset=utf-8")], include_str!("page.css"));
-    Router::new().route("/page.css", get(style))
+    let script = ([(header::CONTENT_TYPE, "text/javascript; charset=utf-8")], include_str!("refresh.js"));
+    Router::new().route("/page.css", get(style)).route("/refresh.js", get(script))
 }

@@ -5,9 +5,12 @@
 //! - [`Page`]: the frame around the content of a page.
 //! - [`assets`]: the routes for the files that the frame links to.
 //! - [`badge`], [`facts`], [`meter`]: parts that several pages use.
+//! - [`refreshing`]: a part that refreshes itself.
 
 mod frame;
 mod parts;
+mod refresh;
 
 pub use frame::{Link, Page, assets};
 pub use parts::{Tone, badge, facts, meter};
+pub use refresh::refreshing;

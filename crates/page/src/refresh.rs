@@ -1,0 +1,17 @@
+//! A part of a page that refreshes itself.
+
+use std::time::Duration;
+
+use maud::{Markup, html};
+
+/// Shows `content`, and loads it again every two seconds. A page can have one such part. It should have no links,
+/// because they would lose the focus.
+///
+/// If the server does not answer within `timeout`, the last content stays, under the notice `silence`.
+pub fn refreshing(content: &Markup, silence: &str, timeout: Duration) -> Markup {
+    html! {
+        p.notice.bad id="silent" role="alert" hidden { (silence) }
+        div id="report" data-timeout=(timeout.as_millis()) { (content) }
+        script src="/refresh.js" defer {}
+    }
+}
