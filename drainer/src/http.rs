@@ -53,6 +53,8 @@ struct Status {
     last_ts: u64,
     ts_map: &'static str,
     state: &'static str,
+    /// What the drainer writes to.
+    destination: String,
     /// What the drainer is waiting for, for example the destination, or the pump that is furthest behind.
     waits_for: String,
     /// For each unreachable pump, the seconds that it has been unreachable. Replication cannot advance past the
@@ -78,6 +80,7 @@ async fn status(State(context): State<ArcContext>) -> Response {
         last_ts: context.position().raw(),
         ts_map: "",
         state: context.node.state().as_str(),
+        destination: report::without_credentials(&context.settings.destination, context.cluster.id),
         waits_for: context.waits_for(),
         unreachable,
         accepted_gaps: context.reader_state.accepted_gaps(),

@@ -83,7 +83,8 @@ fn unreachable(pump: &MemberStatus) -> Option<String> {
     Some(format!("Pump {} does not answer{effect}. Start it again, or check the network.", pump.id))
 }
 
-fn without_credentials(destination: &Output, cluster: ClusterId) -> String {
+/// Names the destination, without its account.
+pub(crate) fn without_credentials(destination: &Output, cluster: ClusterId) -> String {
     match destination {
         Output::Database(database) => match database.as_ref() {
             Destination::Sqlite(file) => format!("SQLite file {}", file.display()),

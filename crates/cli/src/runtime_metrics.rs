@@ -12,6 +12,8 @@ use prometheus::{Counter, Gauge, GaugeVec, Opts};
 use tikv_jemalloc_ctl::{Access, AsName as _, Mib, epoch, stats};
 use tokio::runtime::Handle;
 
+use crate::version::build_info;
+
 /// jemalloc's pseudo arena index for statistics summed over all arenas.
 const ALL_ARENAS: usize = 4096;
 
@@ -111,10 +113,15 @@ impl Collector for RuntimeMetrics {
         let bytes = totals.bytes;
         counter("go_memstats_alloc_bytes_total", "Total number of bytes allocated, even if freed.", bytes);
         families.push(gc_summary());
-        let info = Opts::new("go_info", "Information about the environment; this program is not in Go.");
-        if let Ok(info) = GaugeVec::new(info, &["version"]) {
-            info.with_label_values(&[concat!("rust", env!("CARGO_PKG_RUST_VERSION"))]).set(1.0);
-            families.extend(info.collect());
+        let rust = concat!("rust", env!("CARGO_PKG_RUST_VERSION"));
+        for (name, help, version) in [
+            ("go_info", "Information about the environment; this program is not in Go.", rust),
+            ("binlog_build_info", "The version of this program.", build_info().release),
+        ] {
+            if let Ok(info) = GaugeVec::new(Opts::new(name, help), &["version"]) {
+                info.with_label_values(&[version]).set(1.0);
+                families.extend(info.collect());
+            }
         }
         families
     }

@@ -1,5 +1,7 @@
 //! Our own service, `store.v1.Store`.
 
+use std::time::Duration;
+
 use binlog_index::possible_duplicates;
 use binlog_proto::store as wire;
 use binlog_proto::store::store_server::Store as Service;
@@ -10,6 +12,7 @@ use tonic::{Code, Request, Response, Status};
 use super::pump::Responses;
 use super::scan::ScanStream;
 use super::{reader, schema, status};
+use crate::config::Settings;
 use crate::context::SharedContext;
 
 const PROTOCOL_VERSION: u32 = 1;
@@ -46,6 +49,17 @@ impl StoreService {
             ))
         }
     }
+}
+
+/// The settings that a client needs to judge the metrics of the store.
+fn limits(settings: &Settings) -> Vec<(String, u64)> {
+    let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+    let limits = [
+        ("retention_ms", Some(millis(settings.retention))),
+        ("retention_limit_ms", settings.retention_limit.map(millis)),
+        ("min_free_bytes", Some(settings.min_free_bytes)),
+    ];
+    limits.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
 }
 
 #[tonic::async_trait]
@@ -119,6 +133,7 @@ impl Service for StoreService {
     ) -> Result<Response<wire::StatsResponse>, Status> {
         self.check_cluster(request.into_inner().cluster_id)?;
         let history = self.context.history.clone();
+        let limits = limits(&self.context.settings);
         let response = reader::run_blocking(move || {
             let (store, snapshot) = (history.store(), history.snapshot());
             let unresolved = store.unresolved(MAX_LISTED_UNRESOLVED);
@@ -134,7 +149,7 @@ impl Service for StoreService {
                 schema_version: store.schema_version().0,
                 max_commit_ts: store.max_commit_ts().raw(),
                 poisoned: store.poison_reason().unwrap_or_default(),
-                numbers: store.metrics().into_iter().collect(),
+                numbers: store.metrics().into_iter().chain(limits).collect(),
             }
         })
         .await
