@@ -58,6 +58,21 @@ impl Authority {
         self.write(file, certificate.pem(), &key)
     }
 
+    /// Like [`Self::issue`], but the certificate expires at the start of this day.
+    ///
+    /// # Errors
+    /// When the files cannot be written.
+    pub fn issue_until(
+        &self,
+        file: &str,
+        name: &str,
+        (year, month, day): (i32, u8, u8),
+    ) -> anyhow::Result<CertFiles> {
+        let (mut params, key) = (leaf_of(name)?, KeyPair::generate()?);
+        params.not_after = rcgen::date_time_ymd(year, month, day);
+        self.write(file, params.signed_by(&key, &*self.root)?.pem(), &key)
+    }
+
     /// Like [`Self::issue`], but signed by an intermediate authority with the name `between`.
     ///
     /// # Errors
