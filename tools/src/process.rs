@@ -74,6 +74,13 @@ pub fn binlogctl(mut args: Vec<OsString>) -> ExitCode {
         tracing::error!(error, "parse cmd flags");
         return ExitCode::from(2);
     }
+    if config.command() == "doctor" {
+        let result = ctl::doctor::run(&config, SystemClock::handle(), runtime);
+        return ExitCode::from(result.unwrap_or_else(|error| {
+            tracing::error!(target: "fatal", command = "doctor", error = error_text(&error), "fail to execute command");
+            2
+        }));
+    }
     match runtime.block_on(ctl::run(&config, &SystemClock::handle())) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

@@ -1,17 +1,72 @@
-//! The page Now: the state of the cluster.
+//! The page Now: whether one could restore, what the doctor finds, and the flow of the changes.
+
+mod flow;
+mod samples;
+mod source;
+mod summary;
+#[cfg(test)]
+mod tests;
 
 use std::sync::Arc;
 
 use axum::extract::State;
+use axum::http::header::CONTENT_TYPE;
 use axum::response::Response;
-use maud::html;
+use axum::routing::get;
+use axum::{Extension, Router};
+use binlog_health::{DEFAULT_TIMEOUT, Doctor, Report, time_text};
+use binlog_page::refreshing;
+use binlog_range::{RangeFeed, Source};
+use maud::{Markup, html};
 
+use self::samples::{Sample, Samples};
 use crate::console::Console;
 
-pub(crate) async fn page(State(console): State<Arc<Console>>) -> Response {
-    let has_cluster = console.settings.window.range.cluster.has_registry();
-    console.page("Now").respond(&html! {
-        h1 { "Now" }
-        @if !has_cluster { p.dim { "This source has no running cluster." } }
+/// The routes of the page and of its style sheet.
+pub(crate) fn router() -> Router<Arc<Console>> {
+    let style = ([(CONTENT_TYPE, "text/css; charset=utf-8")], include_str!("now/now.css"));
+    let samples = Extension(Arc::new(Samples::default()));
+    Router::new().route("/now", get(page)).route("/now.css", get(style)).layer(samples)
+}
+
+async fn page(State(console): State<Arc<Console>>, Extension(samples): Extension<Arc<Samples>>) -> Response {
+    let settings = &console.settings.window.range;
+    let content = if settings.cluster.has_registry() {
+        let (cluster, clock) = (settings.cluster.clone(), console.clock.clone());
+        let sample = samples.fresh(&Doctor { cluster, token: None, timeout: DEFAULT_TIMEOUT, clock }).await;
+        let silence = "The console does not answer. This is the last known state of the cluster.";
+        // The doctor takes three steps.
+        let content = refreshing(&cluster_now(&sample), silence, DEFAULT_TIMEOUT * 4);
+        html! {
+            @if settings.source.has_stores() || !matches!(settings.source, Source::Pumps { .. }) {
+                div.notice.plain { "This page counts only the running pumps. The other pages read all sources of " code { "-from" } "." }
+            }
+            (content)
+        }
+    } else {
+        source::describe(&Box::pin(RangeFeed::open(settings)).await)
+    };
+    let mut page = console.page("Now");
+    page.head = page.head.map(|head| html! { (head) link rel="stylesheet" href="/now.css"; });
+    page.respond(&html! {
+        div.now {
+            h1 { "Now" }
+            (content)
+            p.dim {
+                "A restore also needs a full backup: " a href="/window" { "How far back" } " shows backups and binlogs together."
+                @if settings.cluster.has_registry() { " " code { "binlogctl doctor" } " makes the same checks in a terminal." }
+            }
+        }
     })
+}
+
+/// This has no links, so a refresh cannot take the focus away.
+fn cluster_now(sample: &Sample) -> Markup {
+    let report = Report::of(&sample.state);
+    html! {
+        (summary::verdict(&report.restore))
+        p.dim { (report.summary()) " As of " (time_text(report.time)) "." }
+        (summary::findings(&report.findings))
+        @if sample.state.registry_failure.is_none() { (flow::flow(sample, &report)) }
+    }
 }

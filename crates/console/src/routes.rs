@@ -16,7 +16,7 @@ pub(crate) fn router(console: Console, access: Access) -> Router {
     let style = ([(CONTENT_TYPE, "text/css; charset=utf-8")], include_str!("console.css"));
     let script = ([(CONTENT_TYPE, "text/javascript; charset=utf-8")], include_str!("console.js"));
     Router::new()
-        .route("/now", get(now::page))
+        .merge(now::router())
         .route("/console.css", get(style))
         .route("/console.js", get(script))
         .merge(binlog_page::assets())

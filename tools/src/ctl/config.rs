@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 
 use anyhow::Context as _;
-use binlog_cli::{EarlyExit, Flag, Group, Program, normalize_pd_urls, tls};
+use binlog_cli::{EarlyExit, Flag, Group, Program, normalize_pd_urls, read_token, tls};
 use binlog_range::NamedSources;
 use binlog_types::{TlsConfig, parse_zone, set_output_zone};
 use jiff::tz::TimeZone;
@@ -21,6 +21,7 @@ pub const PROGRAM: Program = Program {
             "After an accident, first keep everything that a recovery may need:",
             "binlogctl hold -from pd://pd:2379 -for 24h",
         ),
+        ("Check the whole cluster:", "binlogctl doctor -from pd://pd:2379"),
         ("List all pumps:", "binlogctl pumps -from pd://pd:2379"),
         (
             "Take a pump offline, once every drainer has read its binlogs:",
@@ -43,6 +44,7 @@ pub const PROGRAM: Program = Program {
             "update-pump, update-drainer",
             "Correct the state in the registry, for example of a node that was killed.",
         ),
+        ("doctor", "Check the cluster, and say what to do. Exit code 1: warnings. 2: problems."),
         ("skip", "Let a drainer skip one transaction or DDL."),
         ("hold", "Keep all binlogs and TiKV's old versions for the time -for."),
         ("release", "End your hold."),
@@ -105,12 +107,14 @@ const COMMAND: Group = Group::new(
             "ZONE",
             "The zone of all times that people read, for example Asia/Shanghai. For generate_meta: also write the time in this zone. Default: the zone of this machine.",
         ),
-        Flag::text("format", "text|json", "For actions: json writes one object a line.").default("text"),
+        Flag::text("format", "text|json", "For actions and doctor: json writes one object a line.")
+            .default("text"),
+        Flag::text("timeout", "DURATION", "For doctor: how long to wait for an answer.").default("5s"),
         Flag::text("text", "TEXT", "For encrypt: the password."),
         Flag::text(
             "http-token-file",
             "FILE",
-            "For skip and -force from another machine: the token in the node's http-token-file.",
+            "For skip, -force and doctor from another machine: the token in the node's http-token-file.",
         ),
     ],
 );
@@ -142,6 +146,7 @@ pub struct Config {
     pub(crate) data_dir: String,
     pub(crate) time_zone: String,
     pub(crate) format: String,
+    pub(crate) timeout: String,
     pub(crate) text: String,
     pub(crate) force: bool,
     pub(crate) http_token_file: String,
@@ -166,6 +171,7 @@ impl Default for Config {
             data_dir: empty(),
             time_zone: empty(),
             format: "text".to_owned(),
+            timeout: "5s".to_owned(),
             text: empty(),
             force: false,
             http_token_file: empty(),
@@ -237,6 +243,13 @@ impl Config {
         };
         set_output_zone(zone);
         Ok(())
+    }
+
+    /// The token in `-http-token-file`.
+    pub(crate) fn token(&self) -> anyhow::Result<Option<String>> {
+        Ok((!self.http_token_file.is_empty())
+            .then(|| read_token(self.http_token_file.as_ref()))
+            .transpose()?)
     }
 
     /// PD's URLs. A `host:port` without a scheme gets `https` if TLS is set, or else `http`.

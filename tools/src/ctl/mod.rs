@@ -1,12 +1,12 @@
 //! `binlogctl`: lists nodes, pauses them or takes them offline, lets a drainer skip a transaction, edits the registry, writes a savepoint,
-//! encrypts a password, holds everything that a recovery may need, and shows who changed the cluster.
+//! encrypts a password, holds everything that a recovery may need, shows who changed the cluster, and checks its health.
 
 mod actions;
 mod config;
+pub(crate) mod doctor;
 mod encrypt;
 mod hold;
 mod nodes;
-mod request;
 mod savepoint;
 
 use anyhow::bail;

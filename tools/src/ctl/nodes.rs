@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use binlog_cluster::{NodeKind, NodeState, NodeStatus, PdClient, Registry, capture_service};
+use binlog_health::{HttpClient, silent_for};
 use binlog_types::{ClockHandle, NodeId, Ts};
+use hyper::Method;
 use serde::Deserialize;
 
-use super::{Config, request};
+use super::Config;
 
-/// Warn about a node whose entry is older than this. A running node updates it every few seconds.
-const SILENT_AFTER: Duration = Duration::from_secs(60);
 /// Wait this long for an answer. A node answers at once, and then carries out the request.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 
@@ -32,7 +32,7 @@ pub(super) async fn list(
     nodes.sort_by(|a, b| a.node_id.cmp(&b.node_id));
     for node in nodes.iter().filter(|n| offline_too || n.state != NodeState::Offline) {
         tracing::info!(r#type = kind_name(kind), node = describe(node), "query node");
-        if let Some(seconds) = silent_for(node, clock.unix_millis()) {
+        if let Some(seconds) = silent_for(node, clock.unix_millis()).map(|silence| silence.as_secs()) {
             tracing::warn!(
                 NodeID = %node.node_id, seconds,
                 "the node has not updated its entry in the registry for `seconds`; if it is dead, start it again, or correct its state with update-pump or \
@@ -41,14 +41,6 @@ pub(super) async fn list(
         }
     }
     Ok(())
-}
-
-/// Returns the age in seconds of a stale entry. `None` if the entry is fresh, or the node is not supposed to be
-/// running. Entries never expire, so a killed node still appears online.
-fn silent_for(node: &NodeStatus, now_millis: u64) -> Option<u64> {
-    let should_run = matches!(node.state, NodeState::Online | NodeState::Pausing | NodeState::Closing);
-    let silence = now_millis.saturating_sub(Ts::new(u64::try_from(node.update_ts).unwrap_or(0)).physical());
-    (should_run && u128::from(silence) > SILENT_AFTER.as_millis()).then_some(silence / 1000)
 }
 
 /// Describes a node as the original does, because scripts read this text.
@@ -132,10 +124,12 @@ pub(super) async fn skip(registry: &Registry, config: &Config) -> anyhow::Result
 /// Sends a request to a node, and returns its message.
 pub(super) async fn put(config: &Config, node: &NodeStatus, path: &str) -> anyhow::Result<String> {
     let url = format!("{}://{}{path}", config.tls.scheme(), node.host);
-    let body = tokio::time::timeout(ANSWER_WITHIN, request::put(config, &node.host, path))
+    let http = HttpClient { tls: config.tls.clone(), token: config.token()? };
+    let body = tokio::time::timeout(ANSWER_WITHIN, Box::pin(http.send(Method::PUT, &node.host, path)))
         .await
         .with_context(|| format!("{url} did not answer within {} s", ANSWER_WITHIN.as_secs()))?
-        .with_context(|| format!("PUT {url}"))?;
+        .with_context(|| format!("PUT {url}"))?
+        .body;
     let answer: Answer = serde_json::from_slice(&body)
         .with_context(|| format!("{url} sent an unexpected answer: {}", String::from_utf8_lossy(&body)))?;
     if answer.code != 200 {
@@ -166,7 +160,7 @@ mod tests {
         assert!(text.ends_with('}'), "{text}");
         let updated = Ts::new(470_641_433_616_318_465).physical();
         assert_eq!(silent_for(&node, updated + 30_000), None);
-        assert_eq!(silent_for(&node, updated + 61_000), Some(61));
+        assert_eq!(silent_for(&node, updated + 61_000), Some(Duration::from_secs(61)));
         let paused = NodeStatus { state: NodeState::Paused, ..node };
         assert_eq!(silent_for(&paused, updated + 61_000), None);
     }

@@ -4,6 +4,7 @@
 
 mod binlogctl;
 mod database_version;
+mod doctor;
 mod playground;
 mod verify;
 

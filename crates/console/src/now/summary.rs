@@ -1,0 +1,43 @@
+//! The top of the page: whether one could restore, and the findings.
+
+use binlog_health::{Finding, Restore, Severity, Verdict};
+use binlog_page::{Tone, badge};
+use maud::{Markup, html};
+
+pub(super) fn verdict(restore: &Restore) -> Markup {
+    let tone = match restore.verdict {
+        Verdict::Yes => Tone::Good,
+        Verdict::Partly | Verdict::Unknown => Tone::Warning,
+        Verdict::No => Tone::Bad,
+    };
+    html! { div class={ "notice restore " (tone.class()) } { strong { (restore.verdict.headline()) } " " (restore.text) } }
+}
+
+pub(super) fn tone(severity: Severity) -> Tone {
+    match severity {
+        Severity::Note => Tone::Plain,
+        Severity::Warning => Tone::Warning,
+        Severity::Problem => Tone::Bad,
+    }
+}
+
+pub(super) fn findings(findings: &[Finding]) -> Markup {
+    html! {
+        @if !findings.is_empty() {
+            table.checks aria-label="Findings" {
+                @for Finding { severity, subject, text, advice, .. } in findings {
+                    tr {
+                        td { (badge(tone(*severity), &severity.to_string())) }
+                        th scope="row" { (subject) }
+                        td { (text) div.dim { (with_commands(advice)) } }
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Marks what is between backticks as code.
+fn with_commands(text: &str) -> Markup {
+    html! { @for (index, part) in text.split('`').enumerate() { @if index % 2 == 1 { code { (part) } } @else { (part) } } }
+}

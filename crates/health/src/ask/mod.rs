@@ -1,0 +1,173 @@
+//! Asks a cluster in three steps: the registry, then all nodes at once, then what reparo would find.
+
+mod drainer;
+mod pump;
+mod server;
+mod tidb;
+
+use std::time::Duration;
+
+use binlog_cluster::{EmbeddedCluster, NodeKind, NodeState, NodeStatus, Oracle, Registry, TidbServer};
+use binlog_range::{Bounds, ClusterAccess, RangeFeed, RangeSettings, RunningPumps, Source};
+use binlog_types::{ClockHandle, Ts};
+use futures::future::join_all;
+use tokio::join;
+use tokio::sync::Semaphore;
+
+use self::server::{Asker, clock_offset};
+use crate::certificate::expiries_in_file;
+use crate::failure::{Deadline, Failure};
+use crate::http::HttpClient;
+use crate::restore::Restorable;
+use crate::state::{Answer, ClusterTime, Node, Server, State, TidbNode};
+
+/// How long each step may take. It leaves time to try a second member of PD if the first one is silent.
+pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How many servers are asked at once. Each needs up to two connections.
+const MAX_SERVERS: usize = 256;
+
+/// Asks a cluster for its state. It only reads.
+#[derive(Clone, Debug)]
+pub struct Doctor {
+    /// The cluster.
+    pub cluster: ClusterAccess,
+    /// The token in the nodes' `http-token-file`. Only drainers with `-http-guard-all` need it.
+    pub token: Option<String>,
+    /// How long each of the three steps may take.
+    pub timeout: Duration,
+    /// This machine's clock.
+    pub clock: ClockHandle,
+}
+
+/// The nodes to ask.
+#[derive(Default)]
+struct Entries {
+    tidb: Vec<TidbServer>,
+    pumps: Vec<NodeStatus>,
+    drainers: Vec<NodeStatus>,
+}
+
+impl Doctor {
+    /// Asks everybody. Whatever does not answer in time is a failure in the state.
+    pub async fn ask(&self) -> State {
+        let asker = self.asker();
+        let oracle = asker.deadline.limit(self.ask_oracle());
+        let hosts = self.pd_urls().iter().map(|url| url.split_once("://").map_or(&**url, |(_, host)| host));
+        let pd = join_all(hosts.map(|host| asker.ask(host, "/version", |_| async { Ok(()) })));
+        let (oracle, pd, mut state) = join!(oracle, pd, Box::pin(self.ask_nodes()));
+        if let Ok(oracle) = &oracle {
+            state.now = Ts::compose(state.now.physical().saturating_add_signed(oracle.clock.ahead_millis), 0);
+        }
+        let tls = &self.cluster.tls;
+        // One valid authority is enough, but every certificate of a chain must be valid.
+        let files = [
+            (&tls.ssl_ca, expiries_in_file(&tls.ssl_ca).into_iter().max()),
+            (&tls.ssl_cert, expiries_in_file(&tls.ssl_cert).into_iter().min()),
+        ];
+        let files = files.into_iter().filter_map(|(path, expiry)| Some((path.clone(), expiry?)));
+        State { oracle: oracle.into(), pd, certificate_files: files.collect(), ..state }
+    }
+
+    fn asker(&self) -> Asker {
+        Asker {
+            http: HttpClient { tls: self.cluster.tls.clone(), token: None },
+            clock: self.clock.clone(),
+            deadline: Deadline::after(self.timeout),
+            turns: Semaphore::new(MAX_SERVERS),
+        }
+    }
+
+    fn is_embedded(&self) -> bool {
+        !self.cluster.cluster_dir.as_os_str().is_empty()
+    }
+
+    fn pd_urls(&self) -> &[String] {
+        if self.is_embedded() { &[] } else { &self.cluster.pd_urls }
+    }
+
+    fn embedded(&self) -> Result<EmbeddedCluster, Failure> {
+        EmbeddedCluster::open(&self.cluster.cluster_dir).map_err(Failure::other)
+    }
+
+    async fn ask_oracle(&self) -> Result<ClusterTime, Failure> {
+        let (cluster, oracle) = if self.is_embedded() {
+            let cluster = self.embedded()?;
+            (cluster.cluster_id(), Oracle::embedded(&cluster))
+        } else {
+            let pd = self.cluster.pd().await.map_err(Failure::other)?;
+            (pd.cluster_id(), pd.oracle())
+        };
+        let sent = self.clock.unix_millis();
+        let now = oracle.now().await.map_err(Failure::other)?;
+        let millis = now.physical().cast_signed();
+        Ok(ClusterTime { cluster, clock: clock_offset(millis..millis + 1, sent..self.clock.unix_millis()) })
+    }
+
+    async fn ask_nodes(&self) -> State {
+        let mut state = State::default();
+        let entries = Deadline::after(self.timeout).limit(self.read_registry(&mut state)).await;
+        let entries = entries.unwrap_or_else(|failure| {
+            state.registry_failure = Some(failure);
+            Entries::default()
+        });
+        state.now = Ts::compose(self.clock.unix_millis(), 0);
+        let asker = &self.asker();
+        let tidb = entries.tidb.into_iter().map(|entry| async move {
+            TidbNode { server: tidb::ask(asker, &entry.status_address()).await, entry }
+        });
+        let pumps = entries.pumps.into_iter().map(|entry| async move {
+            let server = match entry.state {
+                NodeState::Paused => Server::new(&entry.host, Answer::NotAsked),
+                _ => pump::ask(asker, &entry).await,
+            };
+            Node { entry, server }
+        });
+        let drainers = entries.drainers.into_iter().map(|entry| async move {
+            let server = match entry.state {
+                NodeState::Paused => Server::new(&entry.host, Answer::NotAsked),
+                _ => drainer::ask(asker, &entry.host, self.token.clone()).await,
+            };
+            Node { entry, server }
+        });
+        (state.tidb, state.pumps, state.drainers) =
+            join!(join_all(tidb), join_all(pumps), join_all(drainers));
+        state.restorable = self.ask_restorable(&state).await;
+        state
+    }
+
+    /// Returns the nodes that are not offline. Puts the hold and the invalid entries into `state`.
+    async fn read_registry(&self, state: &mut State) -> Result<Entries, Failure> {
+        let registry = match self.is_embedded() {
+            true => self.embedded()?.registry(),
+            false => Registry::etcd(self.pd_urls(), &self.cluster.tls).await.map_err(Failure::other)?,
+        };
+        let mut entries = Entries::default();
+        for (kind, nodes) in
+            [(NodeKind::Pump, &mut entries.pumps), (NodeKind::Drainer, &mut entries.drainers)]
+        {
+            let listing = registry.listing(kind).await.map_err(Failure::other)?;
+            state.invalid_entries.extend(listing.invalid_entries);
+            nodes.extend(listing.nodes.into_iter().filter(|node| node.state != NodeState::Offline));
+        }
+        match registry.hold().await {
+            Ok(hold) => state.hold = hold,
+            Err(binlog_cluster::Error::InvalidEntry { key, why }) => state.invalid_entries.push((key, why)),
+            Err(error) => return Err(Failure::other(error)),
+        }
+        entries.tidb = registry.tidb_servers().await.map_err(Failure::other)?;
+        entries.tidb.sort_by_key(TidbServer::address);
+        Ok(entries)
+    }
+
+    /// Opens the pumps as reparo does, so that both agree on what can be restored.
+    async fn ask_restorable(&self, state: &State) -> Answer<Restorable> {
+        let hosts: Vec<String> = state.answering_pumps().map(|(entry, _)| entry.host.clone()).collect();
+        if hosts.is_empty() || (hosts.len() < state.pumps.len() && !state.captures()) {
+            return Answer::NotAsked;
+        }
+        let source = Source::Pumps { running: RunningPumps::Addresses(hosts), stores: Vec::new() };
+        let settings = RangeSettings::new(source, self.cluster.clone(), Bounds::default());
+        let open = async { RangeFeed::open(&settings).await.map_err(Failure::other) };
+        Deadline::after(self.timeout).limit(open).await.map(|feed| Restorable::of(&feed)).into()
+    }
+}

@@ -1,0 +1,59 @@
+//! Asks one server. Its first answer also shows its clock and its certificate.
+
+use std::ops::Range;
+
+use binlog_types::ClockHandle;
+use hyper::Method;
+use tokio::sync::Semaphore;
+
+use crate::failure::{Deadline, Failure};
+use crate::http::{HttpClient, Reply};
+use crate::metrics::Metrics;
+use crate::state::{Answer, ClockOffset, Server};
+
+/// What the questions of one step share.
+pub(super) struct Asker {
+    /// It has no token.
+    pub(super) http: HttpClient,
+    pub(super) clock: ClockHandle,
+    pub(super) deadline: Deadline,
+    /// Limits the number of open connections.
+    pub(super) turns: Semaphore,
+}
+
+impl Asker {
+    /// Gets `path` from `host`. Then `ask_more` makes the answer of the reply.
+    pub(super) async fn ask<T, F: Future<Output = Result<T, Failure>>>(
+        &self,
+        host: &str,
+        path: &str,
+        ask_more: impl FnOnce(Reply) -> F,
+    ) -> Server<T> {
+        let mut server = Server::new(host, Answer::NotAsked);
+        let question = async {
+            let _turn = self.turns.acquire().await;
+            let sent = self.clock.unix_millis();
+            let reply = self.get(host, path).await?;
+            let asked = sent..self.clock.unix_millis();
+            server.clock = reply.date_millis.map(|date| clock_offset(date..date + 1000, asked));
+            server.certificate_expiry = reply.certificate_expiry;
+            ask_more(reply).await
+        };
+        let answer = self.deadline.limit(question).await.into();
+        Server { answer, ..server }
+    }
+
+    pub(super) async fn get(&self, host: &str, path: &str) -> Result<Reply, Failure> {
+        self.http.send(Method::GET, host, path).await
+    }
+}
+
+pub(super) fn read_metrics(reply: &Reply) -> Result<Metrics, Failure> {
+    Ok(Metrics(String::from_utf8_lossy(reply.success("/metrics")?).into_owned()))
+}
+
+/// Compares two clocks. One showed a time in `theirs` while this machine's clock showed a time in `ours`.
+pub(super) fn clock_offset(theirs: Range<i64>, ours: Range<u64>) -> ClockOffset {
+    let (least, most) = (theirs.start - ours.end.cast_signed(), theirs.end - ours.start.cast_signed());
+    ClockOffset { ahead_millis: least.midpoint(most), error_millis: (most - least).abs() / 2 }
+}

@@ -1,0 +1,27 @@
+//! Asks a TiDB server at its status port.
+//!
+//! Never ask for `/binlog/recover`: older versions ignore `op=status` there, and end the skipping of binlogs.
+
+use super::server::{Asker, read_metrics};
+use crate::failure::Failure;
+use crate::http::Reply;
+use crate::state::{Server, Tidb};
+
+pub(super) async fn ask(asker: &Asker, host: &str) -> Server<Tidb> {
+    let ask_more = |reply: Reply| async move {
+        let settings: serde_json::Value = serde_json::from_slice(reply.success("/settings")?)
+            .map_err(|error| Failure::other(format!("GET /settings returns no JSON: {error}")))?;
+        let has_binlog = settings["binlog"]["enable"] == true;
+        let ignores_errors = has_binlog && settings["binlog"]["ignore-error"] == true;
+        // The metrics of TiDB are large. Only a server that ignores errors can have skipped binlogs.
+        let skipped = if ignores_errors { count_skipped(asker, host).await } else { Some(0) };
+        Ok(Tidb { has_binlog, ignores_errors, skipped })
+    };
+    asker.ask(host, "/settings", ask_more).await
+}
+
+async fn count_skipped(asker: &Asker, host: &str) -> Option<u64> {
+    // If the time ends here, the settings still count.
+    let reply = asker.deadline.limit(asker.get(host, "/metrics")).await.ok()?;
+    read_metrics(&reply).ok()?.value("tidb_server_critical_error_total")
+}

@@ -1,0 +1,106 @@
+//! Checks that a drainer keeps up, and that the pumps keep what it needs.
+
+use std::time::Duration;
+
+use binlog_cluster::{NodeKind, NodeState};
+use binlog_types::CommitTs;
+
+use super::server::{check_node, offline_command};
+use crate::finding::Findings;
+use crate::finding::Severity::{Note, Problem, Warning};
+use crate::state::{Drainer, DrainerStatus, Node, State};
+use crate::words::{counted, duration_text, time_text};
+
+const LAG_WARNING: Duration = Duration::from_secs(300);
+const LAG_PROBLEM: Duration = Duration::from_secs(3600);
+/// A pump may be unreachable for this many seconds, for example while it restarts.
+const MAX_UNREACHABLE_SECONDS: u64 = 30;
+
+pub(super) fn check(state: &State, node: &Node<Drainer>, findings: &mut Findings<'_>) {
+    let if_gone =
+        format!("If nobody needs it any more, run {}.", offline_command(NodeKind::Drainer, &node.entry));
+    check_node(state, node, Problem, &if_gone, findings);
+    let drainer = node.server.answer.given();
+    let lag = node.position().map(|checkpoint| state.age(checkpoint.ts()));
+    if node.entry.state == NodeState::Paused {
+        let behind = lag.map(|lag| format!(", and {} behind", duration_text(lag))).unwrap_or_default();
+        let advice = format!("If an error has stopped it, its log says why. Start it again. {if_gone}");
+        findings.add(Warning, "paused", format!("It is paused{behind}."), advice);
+    } else if let (Some(drainer), Some(lag)) = (drainer, lag.filter(|lag| *lag > LAG_WARNING)) {
+        let waits_for =
+            drainer.status.as_ref().map(|status| &status.waits_for).filter(|text| !text.is_empty());
+        let waits_for = waits_for.map(|text| format!(" It waits for: {text}.")).unwrap_or_default();
+        let text = format!("It is {} behind.{waits_for}", duration_text(lag));
+        let advice = "If a pump has a finding, begin there. Otherwise look for a slow destination or a long DDL in its log.";
+        findings.add(if lag > LAG_PROBLEM { Problem } else { Warning }, "lag", text, advice);
+    }
+    if let Some(checkpoint) = node.position() {
+        check_retention(state, checkpoint, &if_gone, findings);
+    }
+    match drainer.map(|drainer| &drainer.status) {
+        Some(Some(status)) => check_status(state, status, findings),
+        Some(None) => findings.add(
+            Note,
+            "not-checked",
+            "It shows its status only with the token.",
+            "Give -http-token-file.",
+        ),
+        None => {}
+    }
+}
+
+/// Checks whether GC has deleted binlogs that the drainer needs, or keeps old ones only for it.
+fn check_retention(state: &State, checkpoint: CommitTs, if_gone: &str, findings: &mut Findings<'_>) {
+    let purged: Vec<_> = state.answering_pumps().filter(|(_, pump)| pump.safe_point > checkpoint).collect();
+    let replica_has_them = state.captures() && purged.len() < state.pumps.len();
+    if let Some((entry, pump)) = purged.first().filter(|_| !replica_has_them) {
+        let (deleted, read) = (time_text(pump.safe_point.ts()), time_text(checkpoint.ts()));
+        let text = format!(
+            "Pump {} has deleted its binlogs up to {deleted}, but the checkpoint is at {read}.",
+            entry.node_id
+        );
+        let advice =
+            format!("Load a new full backup into its destination, and start it from there. {if_gone}");
+        findings.add(Problem, "purged", text, advice);
+        return;
+    }
+    let lag = state.age(checkpoint.ts());
+    let retention = state.answering_pumps().filter_map(|(_, pump)| pump.retention).min();
+    let Some(retention) = retention.filter(|retention| lag > *retention) else { return };
+    let end = match state.time_until_gc(checkpoint) {
+        Some(Duration::ZERO) => " It has reached -gc-hard-cap, so GC may delete them now.".to_owned(),
+        Some(left) => {
+            format!(" In {}, it reaches -gc-hard-cap, and GC may delete them.", duration_text(left))
+        }
+        None => String::new(),
+    };
+    let (lag, retention) = (duration_text(lag), duration_text(retention));
+    let text = format!("It holds GC back: pumps keep {lag} of binlogs for it, instead of {retention}.{end}");
+    findings.add(Warning, "holds-gc", text, format!("Let it catch up. {if_gone}"));
+}
+
+fn check_status(state: &State, status: &DrainerStatus, findings: &mut Findings<'_>) {
+    // A pump that the doctor cannot reach either has its own finding.
+    for (entry, _) in state.answering_pumps() {
+        let seconds = status.unreachable.get(entry.node_id.as_str()).copied().unwrap_or(0);
+        if seconds > MAX_UNREACHABLE_SECONDS {
+            let time = duration_text(Duration::from_secs(seconds));
+            let text =
+                format!("It has not reached pump {} for {time}, although that pump runs.", entry.node_id);
+            let advice = format!("Check its network and its certificates for {}.", entry.host);
+            findings.add(if state.captures() { Warning } else { Problem }, "pump-unreachable", text, advice);
+        }
+    }
+    if !(status.accepted_gaps.is_empty() && status.skips.is_empty()) {
+        let (gaps, skips) =
+            (counted(status.accepted_gaps.len(), "gap"), counted(status.skips.len(), "transaction"));
+        let text =
+            format!("Operators have told it to skip {gaps} and {skips}, so its destination may differ.");
+        findings.add(
+            Note,
+            "skipped",
+            text,
+            "`binlogctl actions` shows who and when. `reparo check` compares a database with the binlogs.",
+        );
+    }
+}

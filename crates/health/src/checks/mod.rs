@@ -1,0 +1,33 @@
+//! Makes findings of a state. No check asks anybody, or reads a clock.
+
+mod cluster;
+mod drainer;
+mod pump;
+mod server;
+#[cfg(test)]
+mod tests;
+mod tidb;
+
+pub use self::server::silent_for;
+use crate::finding::{Finding, Findings};
+use crate::restore::Restore;
+use crate::state::State;
+
+/// Runs all checks.
+pub(crate) fn run(state: &State, restore: &Restore) -> Vec<Finding> {
+    let mut all = Vec::new();
+    cluster::check(state, restore, &mut all);
+    for node in &state.tidb {
+        let subject = format!("TiDB {}", node.entry.address());
+        tidb::check(state, node, &mut Findings { all: &mut all, subject });
+    }
+    for node in &state.pumps {
+        let subject = format!("pump {}", node.entry.node_id);
+        pump::check(state, node, &mut Findings { all: &mut all, subject });
+    }
+    for node in &state.drainers {
+        let subject = format!("drainer {}", node.entry.node_id);
+        drainer::check(state, node, &mut Findings { all: &mut all, subject });
+    }
+    all
+}

@@ -1,0 +1,147 @@
+//! Checks that a pump records, that its binlogs can be read, and that it has space.
+
+use std::time::Duration;
+
+use binlog_cluster::{NodeKind, NodeState};
+use binlog_types::{ByteSize, Gap};
+
+use super::server::{check_node, offline_command};
+use crate::finding::Severity::{Note, Problem, Warning};
+use crate::finding::{Findings, Severity};
+use crate::restore::MAX_WATERMARK_AGE;
+use crate::state::{Disk, Node, Pump, State};
+use crate::words::{counted, duration_text, time_text};
+
+const DAY: Duration = Duration::from_secs(86_400);
+/// A watermark that is older than this is a problem.
+const STUCK_AFTER: Duration = Duration::from_secs(600);
+/// Twice the longest `archive-interval`.
+const MAX_ARCHIVE_LAG: Duration = Duration::from_secs(7200);
+
+pub(super) fn check(state: &State, node: &Node<Pump>, findings: &mut Findings<'_>) {
+    // Readers need every pump, unless another one captures the same changes.
+    let has_replica = state.captures()
+        && state.answering_pumps().any(|(entry, pump)| {
+            entry.node_id != node.entry.node_id
+                && pump.refusal.is_none()
+                && state.age(pump.watermark.ts()) <= MAX_WATERMARK_AGE
+        });
+    let severity = if has_replica { Warning } else { Problem };
+    let command = offline_command(NodeKind::Pump, &node.entry);
+    let if_gone = match has_replica {
+        true => format!("If it is gone for good, run {command}."),
+        false => format!("Only if its disk is lost, run {command}: that gives up its binlogs."),
+    };
+    check_node(state, node, severity, &if_gone, findings);
+    match node.entry.state {
+        NodeState::Paused => {
+            let effect = if has_replica {
+                "TiKV keeps old versions for it"
+            } else {
+                "Drainers and reparo wait for it"
+            };
+            findings.add(
+                severity,
+                "paused",
+                format!("It is paused. {effect}."),
+                format!("Start it again. {if_gone}"),
+            );
+        }
+        NodeState::Closing => {
+            let text = "It goes offline when every drainer has read its binlogs.";
+            findings.add(
+                Note,
+                "closing",
+                text,
+                "If this lasts, start the paused drainers, or take them offline.",
+            );
+        }
+        _ => {}
+    }
+    let Some(pump) = node.server.answer.given() else { return };
+    if let (Some(own), Some(oracle)) = (pump.cluster, state.oracle.given())
+        && own != oracle.cluster
+    {
+        let text = format!("It belongs to cluster {own}, not to cluster {}.", oracle.cluster);
+        findings.add(Problem, "wrong-cluster", text, "Check its pd-urls and its advertise-addr.");
+    }
+    if let Some(refusal) = &pump.refusal {
+        let advice = "Its log says more. Free space if the disk is full. After a failed write, repair the disk and restart it.";
+        findings.add(severity, "not-recording", format!("It records no changes: {refusal}."), advice);
+    } else if let Some(disk) = pump.disk {
+        check_disk(disk, findings);
+    }
+    check_watermark(state, pump, severity, findings);
+    check_gaps(state, pump, findings);
+    if pump.archive_lag > MAX_ARCHIVE_LAG {
+        let text = format!(
+            "Its archive is {} behind. GC waits for it, so the disk fills up.",
+            duration_text(pump.archive_lag)
+        );
+        findings.add(
+            Warning,
+            "archive",
+            text,
+            "Its log says why uploads fail. Check the bucket and the credentials.",
+        );
+    }
+    if node.is_original() {
+        let text = "It is an original pump. It reports no gaps, ignores holds, and deletes binlogs that drainers have not read.";
+        findings.add(Note, "original", text, "Replace it as docs/moving.md describes.");
+    }
+}
+
+fn check_watermark(state: &State, pump: &Pump, if_stuck: Severity, findings: &mut Findings<'_>) {
+    let age = state.age(pump.watermark.ts().max(pump.began_at));
+    if age <= MAX_WATERMARK_AGE {
+        return;
+    }
+    let text = format!("Its binlogs of the last {} cannot be read yet.", duration_text(age));
+    let advice = match pump.oldest_unresolved.filter(|start_ts| state.age(*start_ts) > MAX_WATERMARK_AGE) {
+        Some(start_ts) => format!(
+            "It waits for the outcome of the transaction with start_ts {start_ts}. Check whether that still runs in TiDB, and that the pump reaches TiKV."
+        ),
+        None => "Check that it reaches PD and TiKV. Its log says what it waits for.".to_owned(),
+    };
+    findings.add(if age > STUCK_AFTER { if_stuck } else { Warning }, "watermark", text, advice);
+}
+
+/// Reports the newest gap. It is a problem for a day: the time to take a new backup.
+fn check_gaps(state: &State, pump: &Pump, findings: &mut Findings<'_>) {
+    let ranges = state.restorable.given().map_or(&[][..], |restorable| &restorable.ranges);
+    let replica_has = |gap: &&Gap| state.captures() && ranges.iter().any(|range| range.covers(gap.range));
+    let gaps: Vec<&Gap> = pump.open_gaps().filter(|gap| !replica_has(gap)).collect();
+    let Some(Gap { range, reason }) = gaps.iter().max_by_key(|gap| gap.range.through) else { return };
+    let (after, through) = (time_text(range.after.ts()), time_text(range.through.ts()));
+    let text = format!(
+        "It has {}. The newest is {range}, from {after} to {through}: {reason}.",
+        counted(gaps.len(), "gap")
+    );
+    let advice = format!(
+        "Take a full backup, unless you have one from after {through}. A drainer stops at a gap, and its error says how to continue."
+    );
+    findings.add(if state.age(range.through.ts()) < DAY { Problem } else { Warning }, "gap", text, advice);
+}
+
+fn check_disk(disk: Disk, findings: &mut Findings<'_>) {
+    let usable = disk.available.saturating_sub(disk.reserve);
+    let (severity, forecast) = match disk.lasts {
+        Some(lasts) if lasts < DAY * 3 => {
+            let severity = if lasts < DAY { Problem } else { Warning };
+            (severity, format!(" At the rate so far, it is full in {}.", duration_text(lasts)))
+        }
+        _ if usable < disk.capacity / 20 => (Warning, String::new()),
+        _ => return,
+    };
+    let limit = match disk.reserve {
+        0 => String::new(),
+        reserve => format!(", and it stops writing at {}", ByteSize(reserve)),
+    };
+    let text = format!(
+        "Its disk has {} of {} free{limit}.{forecast}",
+        ByteSize(disk.available),
+        ByteSize(disk.capacity)
+    );
+    let advice = "Enlarge the disk, shorten -gc, or take drainers offline that nobody needs.";
+    findings.add(severity, "disk", text, advice);
+}

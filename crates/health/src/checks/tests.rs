@@ -1,0 +1,185 @@
+//! States that take hours or days to arise in a real cluster.
+
+use std::time::Duration;
+
+use binlog_cluster::{BinlogStatus, Hold, NodeState, NodeStatus, TidbServer};
+use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, Ts};
+
+use crate::Severity::{Note, Problem, Warning};
+use crate::{
+    Answer, Cause, ClockOffset, ClusterTime, Disk, Drainer, DrainerStatus, Failure, Node, Pump, Report,
+    Restorable, Server, Severity, State, TidbNode, Verdict,
+};
+
+const NOW: Ts = Ts::compose(1_800_000_000_000, 0);
+const HOUR: u64 = 3600;
+const DAY: u64 = 24 * HOUR;
+
+fn ago(seconds: u64) -> CommitTs {
+    NOW.minus_millis(seconds * 1000).into()
+}
+
+fn between(after: u64, through: u64) -> Range {
+    Range { after: ago(after), through: ago(through) }
+}
+
+fn node<T>(name: &str, answer: T) -> Node<T> {
+    let entry = NodeStatus::new(NodeId::new(name).unwrap(), "host:1", NodeState::Online).owned_by("owner");
+    let entry = NodeStatus { max_commit_ts: ago(1).as_i64(), update_ts: NOW.as_i64(), ..entry };
+    Node { entry, server: Server::new("host:1", Answer::Given(answer)) }
+}
+
+fn restorable(ranges: &[Range]) -> Answer<Restorable> {
+    Answer::Given(Restorable { ranges: ranges.to_vec(), has_more: false })
+}
+
+/// Two pumps and a drainer.
+fn healthy() -> State {
+    let pump = Pump {
+        watermark: ago(1),
+        safe_point: ago(7 * DAY),
+        retention: Some(Duration::from_secs(7 * DAY)),
+        retention_limit: Some(Duration::from_secs(14 * DAY)),
+        ..Pump::default()
+    };
+    State {
+        now: NOW,
+        oracle: Answer::Given(ClusterTime { cluster: ClusterId(1), clock: ClockOffset::default() }),
+        pumps: vec![node("p1", pump.clone()), node("p2", pump)],
+        drainers: vec![node("d1", Drainer { status: Some(DrainerStatus::default()), ..Drainer::default() })],
+        restorable: restorable(&[between(7 * DAY, 1)]),
+        ..State::default()
+    }
+}
+
+fn capturing() -> State {
+    let mut state = healthy();
+    state.pumps.iter_mut().for_each(|pump| pump.entry = pump.entry.clone().capturing());
+    state
+}
+
+fn answer<T>(node: &mut Node<T>) -> &mut T {
+    let Answer::Given(answer) = &mut node.server.answer else { panic!("no answer") };
+    answer
+}
+
+#[track_caller]
+fn expect(state: &State, verdict: Verdict, findings: &[(Severity, &str)]) -> String {
+    let report = Report::of(state);
+    let found: Vec<_> = report.findings.iter().map(|finding| (finding.severity, finding.check)).collect();
+    assert_eq!((report.restore.verdict, &found[..]), (verdict, findings), "{report}");
+    let page = include_str!("../../../../docs/doctor.md");
+    assert!(found.iter().all(|(_, check)| page.contains(&format!("| `{check}` |"))), "{found:?}");
+    report.to_string()
+}
+
+#[test]
+fn a_drainer_first_lags_then_holds_gc_back_then_loses_binlogs() {
+    let mut state = healthy();
+    assert!(expect(&state, Verdict::Yes, &[]).contains("(7.0 days)"));
+    state.drainers[0].entry.max_commit_ts = ago(600).as_i64();
+    expect(&state, Verdict::Yes, &[(Warning, "lag")]);
+    state.drainers[0].entry.max_commit_ts = ago(9 * DAY).as_i64();
+    state.pumps.iter_mut().for_each(|pump| answer(pump).safe_point = ago(9 * DAY));
+    let text = expect(&state, Verdict::Yes, &[(Problem, "lag"), (Warning, "holds-gc")]);
+    assert!(
+        text.contains("In 5.0 days") && text.contains("update-drainer -node-id d1 -state offline"),
+        "{text}"
+    );
+    answer(&mut state.pumps[1]).safe_point = ago(8 * DAY);
+    expect(&state, Verdict::Yes, &[(Problem, "lag"), (Problem, "purged")]);
+}
+
+#[test]
+fn a_gap_is_a_problem_for_a_day() {
+    for (age, severity) in [(HOUR, Problem), (2 * DAY, Warning)] {
+        let mut state = healthy();
+        answer(&mut state.pumps[0]).gaps = vec![Gap::new(between(age + 5, age), "lost")];
+        state.restorable = restorable(&[between(7 * DAY, age + 5), between(age, 1)]);
+        expect(&state, Verdict::Partly, &[(severity, "gap")]);
+    }
+}
+
+#[test]
+fn one_replica_is_enough() {
+    let mut state = capturing();
+    answer(&mut state.pumps[0]).gaps = vec![Gap::new(between(20, 10), "the other pump has it")];
+    answer(&mut state.pumps[0]).safe_point = ago(30);
+    state.drainers[0].entry.max_commit_ts = ago(40).as_i64();
+    expect(&state, Verdict::Yes, &[]);
+    state.pumps[0].server.answer = Answer::Failed(Failure::new(Cause::Unreachable, "refused"));
+    expect(&state, Verdict::Yes, &[(Warning, "unreachable")]);
+    let mut stuck = state.clone();
+    answer(&mut stuck.pumps[1]).watermark = ago(90);
+    expect(&stuck, Verdict::Yes, &[(Problem, "unreachable"), (Warning, "watermark")]);
+    answer(&mut state.pumps[1]).refusal = Some("the capture does not advance".to_owned());
+    expect(
+        &state,
+        Verdict::Yes,
+        &[(Problem, "no-pump"), (Problem, "unreachable"), (Problem, "not-recording")],
+    );
+}
+
+#[test]
+fn tidb_must_send_binlogs_unless_the_pumps_capture() {
+    let with_tidb = |state: State, binlog_status| {
+        let entry = TidbServer { binlog_status, ..TidbServer::default() };
+        State { tidb: vec![TidbNode { entry, server: Server::new("tidb:1", Answer::NotAsked) }], ..state }
+    };
+    expect(&with_tidb(healthy(), BinlogStatus::On), Verdict::Yes, &[]);
+    expect(&with_tidb(healthy(), BinlogStatus::Off), Verdict::Partly, &[(Problem, "tidb-binlog")]);
+    expect(&with_tidb(capturing(), BinlogStatus::Off), Verdict::Yes, &[]);
+    expect(&with_tidb(capturing(), BinlogStatus::On), Verdict::Yes, &[(Problem, "tidb-binlog")]);
+}
+
+#[test]
+fn a_stuck_watermark_names_the_transaction() {
+    let mut state = healthy();
+    let pump = answer(&mut state.pumps[0]);
+    (pump.watermark, pump.oldest_unresolved) = (ago(900), Some(ago(900).ts()));
+    state.restorable = restorable(&[between(7 * DAY, 900)]);
+    let text = expect(&state, Verdict::Partly, &[(Problem, "watermark")]);
+    assert!(text.contains(&format!("start_ts {}", ago(900))) && text.contains("The last 15 min"), "{text}");
+}
+
+#[test]
+fn disks_archives_holds_and_versions_are_checked() {
+    let mut state = healthy();
+    state.hold = Some(Hold::new("ann", Ts::MAX));
+    let disk = Disk { available: 500, capacity: 1000, reserve: 100, lasts: Some(Duration::from_secs(HOUR)) };
+    let first = answer(&mut state.pumps[0]);
+    (first.disk, first.version) = (Some(disk), Some("v1".to_owned()));
+    let second = answer(&mut state.pumps[1]);
+    (second.disk, second.version) =
+        (Some(Disk { available: 140, lasts: None, ..disk }), Some("v2".to_owned()));
+    second.archive_lag = Duration::from_secs(3 * HOUR);
+    let expected =
+        [(Problem, "disk"), (Warning, "disk"), (Warning, "archive"), (Note, "hold"), (Note, "versions")];
+    expect(&state, Verdict::Yes, &expected);
+}
+
+#[test]
+fn a_slow_clock_is_not_a_stale_entry() {
+    let mut state = healthy();
+    state.drainers[0].entry.update_ts = ago(100).as_i64();
+    expect(&state, Verdict::Yes, &[(Warning, "stale")]);
+    state.drainers[0].server.clock = Some(ClockOffset { ahead_millis: -100_000, error_millis: 500 });
+    assert!(expect(&state, Verdict::Yes, &[(Warning, "clock")]).contains("100 s behind"));
+    let mut state = healthy();
+    // A slow answer says little about the clock.
+    state.drainers[0].server.clock = Some(ClockOffset { ahead_millis: 2500, error_millis: 2500 });
+    expect(&state, Verdict::Yes, &[]);
+}
+
+#[test]
+fn a_drainer_may_lose_a_pump_that_the_doctor_reaches() {
+    let mut state = healthy();
+    answer(&mut state.drainers[0]).status.as_mut().unwrap().unreachable.insert("p2".to_owned(), 45);
+    expect(&state, Verdict::Yes, &[(Problem, "pump-unreachable")]);
+}
+
+#[test]
+fn texts_of_others_cannot_control_the_terminal() {
+    let state = State { invalid_entries: vec![("\u{1b}[2J\n".to_owned(), "bad".to_owned())], ..healthy() };
+    assert!(!expect(&state, Verdict::Yes, &[(Problem, "invalid-entry")]).contains('\u{1b}'));
+}

@@ -1,0 +1,73 @@
+//! Why a question got no answer.
+
+use std::fmt::Display;
+use std::time::Duration;
+
+use tokio::time::{Instant, timeout_at};
+
+/// Why a question got no answer.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct Failure {
+    /// The kind of the failure. It determines the advice.
+    pub cause: Cause,
+    /// What happened.
+    pub message: String,
+}
+
+/// The kinds of a [`Failure`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// There is no connection.
+    Unreachable,
+    /// The time is over.
+    Silent,
+    /// The server speaks TLS, and we do not.
+    NeedsTls,
+    /// We speak TLS, and the server does not.
+    HasNoTls,
+    /// The server's certificate has expired, or is not valid yet.
+    Expired,
+    /// Another authority has signed the server's certificate, or it is for another name.
+    Untrusted,
+    /// The server ended a TLS connection without an answer. It probably refuses our certificate.
+    NotAdmitted,
+    /// Anything else, for example an answer that makes no sense.
+    Other,
+}
+
+impl Failure {
+    pub(crate) fn new(cause: Cause, message: impl Display) -> Self {
+        Failure { cause, message: message.to_string() }
+    }
+
+    pub(crate) fn other(message: impl Display) -> Self {
+        Self::new(Cause::Other, message)
+    }
+}
+
+/// The end of the time for some questions.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Deadline {
+    end: Instant,
+    timeout: Duration,
+}
+
+impl Deadline {
+    pub(crate) fn after(timeout: Duration) -> Self {
+        Deadline { end: Instant::now() + timeout, timeout }
+    }
+
+    /// Waits for the answer until the deadline.
+    pub(crate) fn limit<T>(
+        self,
+        question: impl Future<Output = Result<T, Failure>>,
+    ) -> impl Future<Output = Result<T, Failure>> {
+        // Boxed, because the futures of the clients are large.
+        let question = Box::pin(question);
+        async move {
+            let silence = || Failure::new(Cause::Silent, format!("no answer within {:?}", self.timeout));
+            timeout_at(self.end, question).await.map_err(|_| silence())?
+        }
+    }
+}

@@ -1,0 +1,190 @@
+//! Sends an HTTP request to a node, with TLS if a CA is set.
+
+use std::error::Error;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use binlog_cli::{HostPort, tls};
+use binlog_types::{TlsConfig, Ts};
+use http_body_util::{BodyExt as _, Empty, Limited};
+use hyper::body::Bytes;
+use hyper::client::conn::http1;
+use hyper::{Method, Request, StatusCode, header};
+use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+use tokio_rustls::rustls::crypto::ring;
+use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::rustls::{self, CertificateError, ClientConfig, RootCertStore};
+
+use crate::certificate;
+use crate::failure::{Cause, Failure};
+
+/// A longer answer is a failure. The metrics of TiDB are the longest answer.
+const MAX_BODY_BYTES: usize = 16 << 20;
+/// How long to try whether a server that failed speaks the other protocol.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+
+type AnyError = Box<dyn Error + Send + Sync>;
+
+/// Sends each request on a new connection. The caller limits the time.
+#[derive(Clone, Debug, Default)]
+pub struct HttpClient {
+    /// Each request reads the files again, so that they can be renewed.
+    pub tls: TlsConfig,
+    /// The token in the nodes' `http-token-file`.
+    pub token: Option<String>,
+}
+
+/// The answer to a request.
+#[derive(Clone, Debug)]
+pub struct Reply {
+    /// The status code.
+    pub status: StatusCode,
+    /// The body.
+    pub body: Bytes,
+    /// The server's clock in milliseconds since 1970, rounded down to a second.
+    pub(crate) date_millis: Option<i64>,
+    /// When the server's certificate expires.
+    pub(crate) certificate_expiry: Option<Ts>,
+}
+
+impl Reply {
+    /// The body, if the request for `path` has succeeded.
+    pub(crate) fn success(&self, path: &str) -> Result<&[u8], Failure> {
+        match self.status.is_success() {
+            true => Ok(&self.body),
+            false => Err(Failure::other(format!("GET {path} returns {}", self.status))),
+        }
+    }
+}
+
+impl HttpClient {
+    /// Sends a request without a body to `host:port`.
+    ///
+    /// # Errors
+    /// When there is no answer. The failure tells the mistakes with TLS apart.
+    pub async fn send(&self, method: Method, host: &str, path: &str) -> Result<Reply, Failure> {
+        let mut request = Request::builder().method(method).uri(path).header(header::HOST, host);
+        if let Some(token) = &self.token {
+            request = request.header(header::AUTHORIZATION, format!("Bearer {token}"));
+        }
+        let request = request.body(Empty::new()).map_err(|_| bad_address(host))?;
+        let tcp = connect(host).await?;
+        if !self.tls.is_on() {
+            let result = exchange(tcp, request).await;
+            // Servers in Go answer a request without TLS with this code.
+            let is_doubtful = result.as_ref().map_or(true, |reply| reply.status == StatusCode::BAD_REQUEST);
+            if is_doubtful && probe(speaks_tls(host)).await {
+                return Err(Failure::new(Cause::NeedsTls, "it speaks TLS, but no -ssl-ca is given"));
+            }
+            return result.map_err(|error| Failure::other(text_with_causes(&*error)));
+        }
+        let config = tls::http_client_config(&self.tls).map_err(Failure::other)?;
+        let stream = match handshake(config, host, tcp).await {
+            Ok(stream) => stream,
+            Err(error) => return Err(handshake_failure(host, &error).await),
+        };
+        let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
+        let certificate_expiry = chain.first().and_then(certificate::expiry);
+        // With TLS 1.3, a server refuses the client's certificate after the client has finished the handshake.
+        let reply = exchange(stream, request).await.map_err(|error| {
+            let text = text_with_causes(&*error);
+            Failure::new(Cause::NotAdmitted, format!("it gives no answer after the TLS handshake: {text}"))
+        })?;
+        Ok(Reply { certificate_expiry, ..reply })
+    }
+}
+
+fn bad_address(host: &str) -> Failure {
+    Failure::new(Cause::Unreachable, format!("{host:?} is not an address"))
+}
+
+async fn connect(host: &str) -> Result<TcpStream, Failure> {
+    let address = HostPort::parse(host).ok_or_else(|| bad_address(host))?;
+    let connected = TcpStream::connect((address.host.as_str(), address.port)).await;
+    connected.map_err(|error| Failure::new(Cause::Unreachable, format!("cannot connect: {error}")))
+}
+
+async fn handshake(config: ClientConfig, host: &str, tcp: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+    let name = HostPort::parse(host).map(|address| address.host).unwrap_or_default();
+    let name = ServerName::try_from(name).map_err(io::Error::other)?;
+    TlsConnector::from(Arc::new(config)).connect(name, tcp).await
+}
+
+fn tls_error(error: &io::Error) -> Option<&rustls::Error> {
+    error.get_ref()?.downcast_ref()
+}
+
+async fn handshake_failure(host: &str, error: &io::Error) -> Failure {
+    use CertificateError::{Expired, ExpiredContext, NotValidYet, NotValidYetContext};
+    let cause = match tls_error(error) {
+        Some(rustls::Error::InvalidCertificate(Expired | ExpiredContext { .. })) => {
+            return Failure::new(Cause::Expired, "its certificate has expired");
+        }
+        Some(rustls::Error::InvalidCertificate(NotValidYet | NotValidYetContext { .. })) => {
+            return Failure::new(Cause::Expired, "its certificate is not valid yet");
+        }
+        Some(rustls::Error::InvalidCertificate(_)) => Cause::Untrusted,
+        Some(rustls::Error::AlertReceived(_)) => Cause::NotAdmitted,
+        _ if probe(speaks_plain_http(host)).await => {
+            return Failure::new(Cause::HasNoTls, "it does not speak TLS, but -ssl-ca is given");
+        }
+        _ => Cause::Other,
+    };
+    Failure::new(cause, format!("the TLS handshake failed: {error}"))
+}
+
+async fn probe(question: impl Future<Output = Option<()>>) -> bool {
+    matches!(tokio::time::timeout(PROBE_TIMEOUT, Box::pin(question)).await, Ok(Some(())))
+}
+
+/// Begins a handshake that trusts nobody. A server with TLS gets as far as its certificate.
+async fn speaks_tls(host: &str) -> Option<()> {
+    let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+    let builder = builder.with_safe_default_protocol_versions().ok()?;
+    let config = builder.with_root_certificates(RootCertStore::empty()).with_no_client_auth();
+    let error = handshake(config, host, connect(host).await.ok()?).await.err()?;
+    matches!(tls_error(&error)?, rustls::Error::InvalidCertificate(_) | rustls::Error::AlertReceived(_))
+        .then_some(())
+}
+
+/// Sends a request without TLS, and therefore without the token.
+async fn speaks_plain_http(host: &str) -> Option<()> {
+    let request = Request::get("/version").header(header::HOST, host).body(Empty::new()).ok()?;
+    exchange(connect(host).await.ok()?, request).await.ok().map(|_| ())
+}
+
+async fn exchange<S>(stream: S, request: Request<Empty<Bytes>>) -> Result<Reply, AnyError>
+where
+    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+{
+    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+    let read_reply = async {
+        let (head, body) = sender.send_request(request).await?.into_parts();
+        let date = head.headers.get(header::DATE);
+        let parser = jiff::fmt::rfc2822::DateTimeParser::new();
+        let date = date.and_then(|date| parser.parse_timestamp(date.as_bytes()).ok());
+        let body = Limited::new(body, MAX_BODY_BYTES).collect().await?.to_bytes();
+        let date_millis = date.map(|date| date.as_millisecond());
+        Ok::<_, AnyError>(Reply { status: head.status, body, date_millis, certificate_expiry: None })
+    };
+    // The connection must be polled, too: it does the reading and writing. It may end before the body is read.
+    let mut connection = std::pin::pin!(connection);
+    let mut read_reply = std::pin::pin!(read_reply);
+    tokio::select! {
+        reply = &mut read_reply => reply,
+        ended = &mut connection => {
+            ended?;
+            read_reply.await
+        }
+    }
+}
+
+fn text_with_causes(error: &(dyn Error + 'static)) -> String {
+    let chain = std::iter::successors(Some(error), |error| (*error).source());
+    chain.map(ToString::to_string).collect::<Vec<_>>().join(": ")
+}

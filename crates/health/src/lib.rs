@@ -1,0 +1,30 @@
+//! Asks a cluster for its state, and makes findings of it. `binlogctl doctor` and the console show them.
+//!
+//! - [`Doctor`]: asks PD, TiDB, the pumps and the drainers. It changes nothing, and never fails as a whole.
+//! - [`State`]: their answers, and a [`Failure`] for each answer that is missing.
+//! - [`Report`]: the [`Finding`]s, and whether one could [`Restore`] now. It depends only on the state.
+//! - [`HttpClient`]: sends a request to a node.
+
+mod ask;
+mod certificate;
+mod checks;
+mod failure;
+mod finding;
+mod http;
+mod metrics;
+mod report;
+mod restore;
+mod state;
+mod words;
+
+pub use ask::{DEFAULT_TIMEOUT, Doctor};
+pub use checks::silent_for;
+pub use failure::{Cause, Failure};
+pub use finding::{Finding, Severity};
+pub use http::{HttpClient, Reply};
+pub use report::Report;
+pub use restore::{Restorable, Restore, Verdict};
+pub use state::{
+    Answer, ClockOffset, ClusterTime, Disk, Drainer, DrainerStatus, Node, Pump, Server, State, Tidb, TidbNode,
+};
+pub use words::{counted, duration_text, time_text};

@@ -1,0 +1,91 @@
+//! The doctor's result, as text for people and as JSON for scripts.
+
+use std::cmp::Reverse;
+use std::fmt;
+
+use binlog_types::{CommitTs, Ts, utc};
+use serde_json::json;
+
+use crate::checks;
+use crate::finding::{Finding, Severity};
+use crate::restore::Restore;
+use crate::state::State;
+use crate::words::counted;
+
+/// The findings about a cluster, and whether one could restore now.
+#[derive(Clone, Debug)]
+pub struct Report {
+    /// When the cluster was asked.
+    pub time: Ts,
+    /// Whether one could restore now.
+    pub restore: Restore,
+    /// The findings, the most urgent one first.
+    pub findings: Vec<Finding>,
+    /// How many TiDB servers, pumps and drainers were checked.
+    counts: [usize; 3],
+}
+
+impl Report {
+    /// Checks a state.
+    pub fn of(state: &State) -> Self {
+        let restore = Restore::of_cluster(state);
+        let mut findings = checks::run(state, &restore);
+        findings.sort_by_key(|finding| Reverse(finding.severity));
+        let counts = [state.tidb.len(), state.pumps.len(), state.drainers.len()];
+        Report { time: state.now, restore, findings, counts }
+    }
+
+    /// 0: all is well. 1: there are warnings. 2: there are problems. Monitoring plugins use the same codes.
+    pub fn exit_code(&self) -> u8 {
+        match self.findings.iter().map(|finding| finding.severity).max() {
+            None | Some(Severity::Note) => 0,
+            Some(Severity::Warning) => 1,
+            Some(Severity::Problem) => 2,
+        }
+    }
+
+    /// What was checked and found, in one line.
+    pub fn summary(&self) -> String {
+        let count = |severity| self.findings.iter().filter(|finding| finding.severity == severity).count();
+        let [tidb, pumps, drainers] = self.counts;
+        format!(
+            "Checked {}, {} and {}: {}, {}.",
+            counted(tidb, "TiDB server"),
+            counted(pumps, "pump"),
+            counted(drainers, "drainer"),
+            counted(count(Severity::Problem), "problem"),
+            counted(count(Severity::Warning), "warning"),
+        )
+    }
+
+    /// The report as one JSON object.
+    pub fn to_json(&self) -> serde_json::Value {
+        let Restore { verdict, text, range } = &self.restore;
+        // As texts, because many parsers round large numbers.
+        let known = |ts: CommitTs| (ts != CommitTs::ZERO).then(|| ts.to_string());
+        json!({
+            "time": utc(self.time),
+            "status": match self.exit_code() { 0 => "ok", 1 => "warning", _ => "problem" },
+            "restore": {
+                "verdict": verdict,
+                "text": text,
+                "after": range.and_then(|range| known(range.after)),
+                "through": range.and_then(|range| known(range.through)),
+            },
+            "findings": self.findings,
+        })
+    }
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // Texts come from the registry and from the network. They must not control the terminal.
+        let plain = |text: &str| text.replace(char::is_control, " ");
+        writeln!(f, "{} {}\n", self.restore.verdict.headline(), plain(&self.restore.text))?;
+        for Finding { severity, subject, text, advice, .. } in &self.findings {
+            let severity = severity.to_string().to_uppercase();
+            writeln!(f, "{severity:<8} {}: {}\n         {}\n", plain(subject), plain(text), plain(advice))?;
+        }
+        writeln!(f, "{}", self.summary())
+    }
+}

@@ -1,0 +1,163 @@
+//! Whether one could restore now, and which time.
+
+use std::time::Duration;
+
+use binlog_cluster::BinlogStatus;
+use binlog_range::RangeFeed;
+use binlog_types::{CommitTs, Range};
+use serde::Serialize;
+
+use crate::failure::Cause;
+use crate::state::{Answer, State};
+use crate::words::{duration_text, time_text};
+
+/// A watermark that is older than this does not advance as it should.
+pub(crate) const MAX_WATERMARK_AGE: Duration = Duration::from_secs(60);
+/// With more gaps, it takes too long to find all complete ranges.
+const MAX_GAPS: usize = 500;
+
+/// What reparo finds in a source.
+#[derive(Clone, Debug, Default)]
+pub struct Restorable {
+    /// The ranges in which no binlog is missing, in order. A start of 0 means: not known.
+    pub ranges: Vec<Range>,
+    /// Whether older ranges are left out, because there are too many gaps.
+    pub has_more: bool,
+}
+
+impl Restorable {
+    /// What reparo finds in an open source.
+    pub fn of(feed: &RangeFeed) -> Self {
+        let holdings = feed.holdings();
+        let gap_ends = || holdings.iter().flat_map(|holding| &holding.gaps).map(|gap| gap.range.through);
+        if gap_ends().count() <= MAX_GAPS {
+            return Restorable { ranges: feed.complete_ranges(), has_more: false };
+        }
+        let starts = holdings.iter().map(|holding| holding.range.after);
+        let (newest, _) = feed.complete_after(gap_ends().chain(starts).max().unwrap_or_default());
+        Restorable { ranges: Vec::from_iter((!newest.is_empty()).then_some(newest)), has_more: true }
+    }
+}
+
+/// Whether one could restore now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Verdict {
+    /// Yes, up to the last seconds.
+    Yes,
+    /// Not every moment, or not every change.
+    Partly,
+    /// No.
+    No,
+    /// The pumps have not said so in time.
+    Unknown,
+}
+
+impl Verdict {
+    /// The verdict as a sentence.
+    pub fn headline(self) -> &'static str {
+        match self {
+            Verdict::Yes => "You can restore now.",
+            Verdict::Partly => "You can restore only in part.",
+            Verdict::No => "You cannot restore now.",
+            Verdict::Unknown => "It is not known whether you can restore.",
+        }
+    }
+}
+
+/// Whether one could restore now, and why. It is only about binlogs: a restore also needs a full backup from the range.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Restore {
+    /// The short answer.
+    pub verdict: Verdict,
+    /// The reason, in whole sentences.
+    pub text: String,
+    /// The newest range in which no binlog is missing. A start of 0 means: not known.
+    pub range: Option<Range>,
+}
+
+impl Restore {
+    /// Judges a source that does not grow, such as a directory or an archive.
+    pub fn of_source(restorable: &Restorable) -> Self {
+        let Some((newest, older)) = restorable.ranges.split_last() else {
+            return Self::without_range(Verdict::No, "There is no complete range of binlogs.".to_owned());
+        };
+        let (after, through) = (newest.after.ts(), newest.through.ts());
+        let text = if newest.after == CommitTs::ZERO {
+            format!("The binlogs have no known gap up to {}.", time_text(through))
+        } else {
+            let length = Duration::from_millis(through.physical().saturating_sub(after.physical()));
+            let (after, through, length) = (time_text(after), time_text(through), duration_text(length));
+            format!("The binlogs are complete from {after} to {through} ({length}).")
+        };
+        let mut restore = Restore { verdict: Verdict::Yes, text, range: Some(*newest) };
+        if restorable.has_more || !older.is_empty() {
+            restore.limit("Older binlogs have gaps.");
+        }
+        restore
+    }
+
+    /// Judges a running cluster.
+    pub(crate) fn of_cluster(state: &State) -> Self {
+        let mut restorable = match &state.restorable {
+            Answer::Given(restorable) => restorable.clone(),
+            Answer::Failed(failure) if failure.cause == Cause::Silent => {
+                return Self::without_range(Verdict::Unknown, format!("The pumps give {failure}."));
+            }
+            Answer::Failed(failure) => {
+                return Self::without_range(Verdict::No, format!("Reparo would fail: {failure}."));
+            }
+            Answer::NotAsked => return Self::without_range(Verdict::No, why_not_asked(state)),
+        };
+        // Reparo does not know which binlogs an original pump has. Its metrics tell.
+        let originals = state.pumps.iter().filter(|node| node.is_original());
+        for pump in originals.filter_map(|node| node.server.answer.given()) {
+            for range in &mut restorable.ranges {
+                (range.after, range.through) =
+                    (range.after.max(pump.safe_point), range.through.min(pump.watermark));
+            }
+        }
+        restorable.ranges.retain(|range| !range.is_empty());
+        let mut restore = Self::of_source(&restorable);
+        let Some(range) = restore.range else { return restore };
+        let age = state.age(range.through.ts());
+        if age > MAX_WATERMARK_AGE {
+            restore.limit(&format!("The last {} cannot be read.", duration_text(age)));
+        }
+        for tidb in state.tidb.iter().filter(|_| !state.captures()) {
+            let has_skipped = tidb.server.answer.given().is_some_and(|tidb| tidb.skipped > Some(0));
+            if has_skipped
+                || tidb.entry.binlog_status == BinlogStatus::Skipping
+                || tidb.has_binlog() == Some(false)
+            {
+                restore.limit(&format!("Changes of TiDB {} are missing.", tidb.entry.address()));
+            }
+        }
+        restore
+    }
+
+    fn without_range(verdict: Verdict, text: String) -> Self {
+        Restore { verdict, text, range: None }
+    }
+
+    fn limit(&mut self, reason: &str) {
+        self.verdict = Verdict::Partly;
+        self.text = format!("{} {reason}", self.text);
+    }
+}
+
+fn why_not_asked(state: &State) -> String {
+    let missing = state.pumps.iter().filter(|pump| pump.server.answer.given().is_none());
+    let missing: Vec<String> = missing.map(|pump| format!("pump {}", pump.entry.node_id)).collect();
+    if state.registry_failure.is_some() {
+        "The registry cannot be read. Reparo can still read the pumps if -from names all their addresses."
+            .to_owned()
+    } else if missing.is_empty() {
+        "No pump records changes.".to_owned()
+    } else {
+        format!(
+            "Reparo cannot read {}. If a pump cannot run, give reparo its data directory or its archive.",
+            missing.join(", ")
+        )
+    }
+}

@@ -1,0 +1,261 @@
+//! What the parts of a cluster have answered.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use binlog_cluster::{BinlogStatus, Hold, NodeStatus, TidbServer};
+use binlog_types::{ClusterId, CommitTs, Gap, SourceGap, Ts};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+
+use crate::failure::Failure;
+use crate::restore::Restorable;
+
+/// The state of a cluster at one moment.
+#[derive(Clone, Debug, Default)]
+pub struct State {
+    /// When the nodes were asked, by the oracle's clock. If the oracle does not answer, by this machine's clock.
+    pub now: Ts,
+    /// The answer of the oracle.
+    pub oracle: Answer<ClusterTime>,
+    /// The members of PD that the user has named. Empty for an embedded cluster.
+    pub pd: Vec<Server<()>>,
+    /// Why the registry cannot be read. Then no nodes are known.
+    pub registry_failure: Option<Failure>,
+    /// The keys of the unreadable entries in the registry, and what is wrong with them.
+    pub invalid_entries: Vec<(String, String)>,
+    /// The last hold, which may have ended.
+    pub hold: Option<Hold>,
+    /// This program's own certificate files, and when each expires.
+    pub certificate_files: Vec<(String, Ts)>,
+    /// The running TiDB servers.
+    pub tidb: Vec<TidbNode>,
+    /// The pumps that are not offline.
+    pub pumps: Vec<Node<Pump>>,
+    /// The drainers that are not offline.
+    pub drainers: Vec<Node<Drainer>>,
+    /// What reparo would find. Not asked if the other answers show that it would fail.
+    pub restorable: Answer<Restorable>,
+}
+
+impl State {
+    /// How long ago `ts` was.
+    pub fn age(&self, ts: Ts) -> Duration {
+        Duration::from_millis(self.now.physical().saturating_sub(ts.physical()))
+    }
+
+    /// Whether the pumps capture from TiKV, so that each has all changes.
+    pub fn captures(&self) -> bool {
+        !self.pumps.is_empty() && self.pumps.iter().all(|pump| pump.entry.captures())
+    }
+
+    /// How long it takes until GC may delete the binlogs after a drainer's checkpoint. None: no pump names a limit.
+    pub fn time_until_gc(&self, checkpoint: CommitTs) -> Option<Duration> {
+        let limit = self.answering_pumps().filter_map(|(_, pump)| pump.retention_limit).min()?;
+        Some(limit.saturating_sub(self.age(checkpoint.ts())))
+    }
+
+    /// The pumps that have answered.
+    pub fn answering_pumps(&self) -> impl Iterator<Item = (&NodeStatus, &Pump)> {
+        self.pumps.iter().filter_map(|node| Some((&node.entry, node.server.answer.given()?)))
+    }
+}
+
+/// The result of a question.
+#[derive(Clone, Debug, Default)]
+pub enum Answer<T> {
+    /// The question was not needed. For example, a paused node does not run.
+    #[default]
+    NotAsked,
+    /// There was no answer.
+    Failed(Failure),
+    /// The answer.
+    Given(T),
+}
+
+impl<T> Answer<T> {
+    /// The answer, if there is one.
+    pub fn given(&self) -> Option<&T> {
+        if let Answer::Given(answer) = self { Some(answer) } else { None }
+    }
+
+    /// The failure, if there is one.
+    pub fn failure(&self) -> Option<&Failure> {
+        if let Answer::Failed(failure) = self { Some(failure) } else { None }
+    }
+}
+
+impl<T> From<Result<T, Failure>> for Answer<T> {
+    fn from(result: Result<T, Failure>) -> Self {
+        result.map_or_else(Answer::Failed, Answer::Given)
+    }
+}
+
+/// What the oracle says.
+#[derive(Clone, Copy, Debug)]
+pub struct ClusterTime {
+    /// The cluster's id.
+    pub cluster: ClusterId,
+    /// The oracle's clock.
+    pub clock: ClockOffset,
+}
+
+/// How far a clock is ahead of this machine's clock.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ClockOffset {
+    /// Negative: it is behind.
+    pub ahead_millis: i64,
+    /// The true value differs by at most this much.
+    pub error_millis: i64,
+}
+
+/// A program that listens at an address.
+#[derive(Clone, Debug)]
+pub struct Server<T> {
+    /// Its `host:port`.
+    pub host: String,
+    /// Its clock.
+    pub clock: Option<ClockOffset>,
+    /// When its certificate expires.
+    pub certificate_expiry: Option<Ts>,
+    /// What it says about itself.
+    pub answer: Answer<T>,
+}
+
+impl<T> Server<T> {
+    pub(crate) fn new(host: &str, answer: Answer<T>) -> Self {
+        Server { host: host.to_owned(), clock: None, certificate_expiry: None, answer }
+    }
+}
+
+/// A pump or a drainer.
+#[derive(Clone, Debug)]
+pub struct Node<T> {
+    /// Its entry in the registry.
+    pub entry: NodeStatus,
+    /// The program at the address of the entry.
+    pub server: Server<T>,
+}
+
+impl<T> Node<T> {
+    /// A pump's watermark or a drainer's checkpoint, as the registry has it. None: it has none yet.
+    pub fn position(&self) -> Option<CommitTs> {
+        u64::try_from(self.entry.max_commit_ts).ok().filter(|raw| *raw > 0).map(CommitTs::new)
+    }
+
+    /// Whether it is a node of the original, the Go version of TiDB Binlog.
+    pub fn is_original(&self) -> bool {
+        self.entry.owner().is_none()
+    }
+}
+
+/// What a pump says about itself. The original does not say everything.
+#[derive(Clone, Debug, Default)]
+pub struct Pump {
+    /// The cluster that it belongs to.
+    pub cluster: Option<ClusterId>,
+    /// Its version.
+    pub version: Option<String>,
+    /// It has all its binlogs up to here.
+    pub watermark: CommitTs,
+    /// It has no binlogs at or below this, not even in its archive.
+    pub safe_point: CommitTs,
+    /// When it began to record. For an original pump, when its process started.
+    pub began_at: Ts,
+    /// Its gaps.
+    pub gaps: Vec<Gap>,
+    /// The start_ts of its oldest unresolved prewrite.
+    pub oldest_unresolved: Option<Ts>,
+    /// Why it records no changes, in its own words.
+    pub refusal: Option<String>,
+    /// Its disk.
+    pub disk: Option<Disk>,
+    /// How long it keeps binlogs.
+    pub retention: Option<Duration>,
+    /// When it deletes binlogs even if a drainer has not read them.
+    pub retention_limit: Option<Duration>,
+    /// How far its archive is behind. 0 without an archive.
+    pub archive_lag: Duration,
+    /// The transactions that it has recorded since its start.
+    pub transactions: Option<u64>,
+    /// The bytes of these transactions.
+    pub bytes: Option<u64>,
+}
+
+impl Pump {
+    /// The gaps in the time of which it still has binlogs.
+    pub fn open_gaps(&self) -> impl Iterator<Item = &Gap> {
+        self.gaps.iter().filter(|gap| gap.range.through > self.safe_point)
+    }
+}
+
+/// The disk of a pump.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Disk {
+    /// The free bytes.
+    pub available: u64,
+    /// The size in bytes.
+    pub capacity: u64,
+    /// The pump refuses prewrites if fewer bytes are free. 0: not known.
+    pub reserve: u64,
+    /// How long the free bytes last if the store grows as it has so far. None: GC keeps its size, or it is not known.
+    pub lasts: Option<Duration>,
+}
+
+/// What a drainer says about itself.
+#[derive(Clone, Debug, Default)]
+pub struct Drainer {
+    /// Its version.
+    pub version: Option<String>,
+    /// The row changes that it has applied since its start.
+    pub rows: Option<u64>,
+    /// None: it shows its status only to callers with the token.
+    pub status: Option<DrainerStatus>,
+}
+
+/// The parts of a drainer's `GET /status` that the original lacks.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct DrainerStatus {
+    /// What it writes to.
+    pub destination: String,
+    /// What it waits for.
+    pub waits_for: String,
+    /// The pumps that it cannot reach, and for how many seconds.
+    pub unreachable: BTreeMap<String, u64>,
+    /// The gaps that it has passed on an operator's order.
+    pub accepted_gaps: Vec<SourceGap>,
+    /// The transactions that it has skipped on an operator's order.
+    pub skips: Vec<IgnoredAny>,
+}
+
+/// A TiDB server.
+#[derive(Clone, Debug)]
+pub struct TidbNode {
+    /// Its entry in etcd.
+    pub entry: TidbServer,
+    /// Its status port.
+    pub server: Server<Tidb>,
+}
+
+/// What a TiDB server says at its status port.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Tidb {
+    /// The setting `binlog.enable`.
+    pub has_binlog: bool,
+    /// The setting `binlog.ignore-error`.
+    pub ignores_errors: bool,
+    /// The binlogs that it has skipped since its start, because it ignores errors. None: not known.
+    pub skipped: Option<u64>,
+}
+
+impl TidbNode {
+    /// Whether it is set to send binlogs. None: neither etcd nor its status port says so.
+    pub fn has_binlog(&self) -> Option<bool> {
+        match self.entry.binlog_status {
+            BinlogStatus::On | BinlogStatus::Skipping => Some(true),
+            BinlogStatus::Off => Some(false),
+            BinlogStatus::Unknown => self.server.answer.given().map(|tidb| tidb.has_binlog),
+        }
+    }
+}
