@@ -75,6 +75,8 @@ async fn fetch(
         after,
         memory_budget: settings.memory_budget,
         unknown_ddl: settings.unknown_ddl,
+        // The original's messages have them.
+        virtual_values: matches!(settings.destination, Output::Topic(_)),
         observer: Some(context.metrics.receive_observer()),
         skipped_commits: context.skipped_commits.clone(),
         // With one worker, a transaction is applied as a whole, so it has to be in memory as a whole.

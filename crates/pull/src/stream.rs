@@ -52,6 +52,8 @@ pub struct StreamOptions {
     pub memory_budget: usize,
     /// What to do with DDL of a kind that this version does not know.
     pub unknown_ddl: UnknownDdlPolicy,
+    /// Whether deleted rows have the values of their virtual columns.
+    pub virtual_values: bool,
     /// Is called for every received record.
     pub observer: Option<Arc<dyn ReceiveObserver>>,
     /// The transactions and DDLs that an [`EventStream`](crate::EventStream) skips.
@@ -76,6 +78,7 @@ impl Default for StreamOptions {
             selection: None,
             memory_budget: 64 << 20,
             unknown_ddl: UnknownDdlPolicy::default(),
+            virtual_values: false,
             observer: None,
             skipped_commits: SkippedCommits::default(),
             spool_dir: None,

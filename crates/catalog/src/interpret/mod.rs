@@ -148,6 +148,12 @@ impl Interpreter {
         self.unknown_ddl = policy;
     }
 
+    /// Sets whether deleted rows have the values of their virtual columns. TiDB writes these for no other change. Call this
+    /// before the first record.
+    pub fn set_virtual_values(&mut self, is_wanted: bool) {
+        self.plans.has_virtual_values = is_wanted;
+    }
+
     /// Adds objects to the schema history. The history is then complete up to version `complete`.
     ///
     /// # Errors

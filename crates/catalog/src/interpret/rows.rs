@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use binlog_proto::binlog::{MutationType, PrewriteValue, TableMutation};
 use binlog_types::{CommitTs, SchemaVersion, TableId};
-use bytes::Bytes;
 
 use super::Interpreter;
 use super::state::RemovedTable;
@@ -15,22 +14,26 @@ use crate::{ChangeKind, Error, RowChange, Table, TableRef};
 
 /// The plans for decoding rows, by table id. A table has one for each schema version that is still in use.
 #[derive(Debug, Default)]
-pub(super) struct Plans(HashMap<TableId, Vec<Arc<Plan>>>);
+pub(super) struct Plans {
+    by_table: HashMap<TableId, Vec<Arc<Plan>>>,
+    pub(super) has_virtual_values: bool,
+}
 
 const PLANS_PER_TABLE: usize = 8;
 
 impl Plans {
     pub(super) fn retain(&mut self, keep: impl Fn(TableId) -> bool) {
-        self.0.retain(|id, _| keep(*id));
+        self.by_table.retain(|id, _| keep(*id));
     }
 
     fn get(&mut self, id: TableId, source: Arc<Table>, target: &Arc<Table>) -> Result<Arc<Plan>, Error> {
-        let plans = self.0.entry(id).or_default();
+        let plans = self.by_table.entry(id).or_default();
         let known = plans.iter().find(|p| Arc::ptr_eq(&p.source, &source) && Arc::ptr_eq(&p.target, target));
         if let Some(plan) = known {
             return Ok(Arc::clone(plan));
         }
-        let plan = Arc::new(Plan::new(source, Arc::clone(target))?);
+        let plan = Plan::new(source, Arc::clone(target))?;
+        let plan = Arc::new(if self.has_virtual_values { plan.with_virtual_values() } else { plan });
         if plans.len() >= PLANS_PER_TABLE {
             plans.remove(0);
         }
@@ -128,13 +131,16 @@ fn decode_rows(
         let wrap = |e: Error| (format!("change {at}"), e);
         let missing =
             |what: &str| wrap(Error::row(format!("the sequence lists more {what} rows than the record has")));
-        let next = |rows: &mut std::slice::Iter<'_, Bytes>, what: &str| {
-            rows.next().cloned().ok_or_else(|| missing(what))
-        };
         each(match MutationType::try_from(*kind) {
-            Ok(MutationType::Insert) => plan.insert(&next(&mut inserted, "inserted")?).map_err(wrap)?,
-            Ok(MutationType::Update) => plan.update(&next(&mut updated, "updated")?).map_err(wrap)?,
-            Ok(MutationType::DeleteRow) => plan.delete(&next(&mut deleted, "deleted")?).map_err(wrap)?,
+            Ok(MutationType::Insert) => {
+                plan.insert(inserted.next().ok_or_else(|| missing("inserted"))?).map_err(wrap)?
+            }
+            Ok(MutationType::Update) => {
+                plan.update(updated.next().ok_or_else(|| missing("updated"))?).map_err(wrap)?
+            }
+            Ok(MutationType::DeleteRow) => {
+                plan.delete(deleted.next().ok_or_else(|| missing("deleted"))?).map_err(wrap)?
+            }
             Ok(MutationType::DeleteId | MutationType::DeletePk) | Err(_) => {
                 return Err(wrap(Error::row(format!("unsupported kind of change: {kind}"))));
             }

@@ -11,7 +11,8 @@ pub(crate) fn value_of(datum: Datum, ty: &ColumnType) -> Result<Value, CodecErro
     if matches!(datum, Datum::Null) {
         return Ok(Value::Null);
     }
-    Ok(match ty.tp {
+    // The hidden column of a multi-valued index has the type of its elements, and holds a JSON array.
+    Ok(match if ty.array { tp::JSON } else { ty.tp } {
         tp::TINY | tp::SHORT | tp::INT24 | tp::LONG | tp::LONGLONG => match (datum, ty.is_unsigned()) {
             // TiDB writes unsigned handles as signed numbers.
             (Datum::Int(v), true) => Value::UInt(v as u64),

@@ -81,6 +81,14 @@ impl Plan {
         Ok(Plan { source, target, slots, handle, absent })
     }
 
+    /// Also decodes the values of virtual columns. TiDB writes them only for deleted rows.
+    pub(crate) fn with_virtual_values(mut self) -> Self {
+        let columns = self.target.columns.iter().enumerate();
+        self.slots.extend(columns.filter(|(_, c)| c.public && !is_in_rows(c)).map(|(i, c)| (c.id, i)));
+        self.slots.sort_unstable();
+        self
+    }
+
     /// Finds a column by its id. Returns its offset in the target, and its position in `slots`. Tries the position
     /// `hint` first, which avoids the search when a row lists its columns in id order.
     pub(crate) fn slot(&self, id: i64, hint: usize) -> Option<(usize, usize)> {

@@ -82,6 +82,7 @@ impl EventStream {
             .with_stored_histories(options.stored_histories.clone());
         let mut interpreter = Interpreter::new(start);
         interpreter.set_unknown_ddl(options.unknown_ddl);
+        interpreter.set_virtual_values(options.virtual_values);
         if let Some(wants_table) = filter.wants_table.take() {
             interpreter.set_table_filter(wants_table);
         }

@@ -44,7 +44,8 @@ fn differences(capture: &str, file: &str, zone: TimeZone) -> Vec<usize> {
         assert_eq!(bytes[2], 0x10, "the key of commit_ts");
         [&bytes[..2], &bytes[12..]].concat()
     };
-    let ours = pack(&replay::events(capture), zone, usize::MAX);
+    let events = replay::events_with(capture, |interpreter| interpreter.set_virtual_values(true));
+    let ours = pack(&events, zone, usize::MAX);
     let ours: Vec<_> = ours.iter().map(|it| without_commit_ts(it.bytes.as_ref().unwrap())).collect();
     let (mut rest, mut offsets) = (&ours[..], Vec::new());
     for (offset, theirs) in kafka_messages(file).unwrap().iter().enumerate() {
@@ -70,11 +71,9 @@ fn the_same_workload_gives_the_same_bytes() {
     let random_ids = [195, 196, 197, 198, 199, 200, 201, 252];
     let current_time = [209, 210, 211, 212, 213, 214, 273];
     let order_of_partitions = [233, 236, 281];
-    // Our events have no values of virtual columns.
-    let deleted_virtual_columns = [135];
     assert_eq!(
         differences("types", "types/messages-shanghai", shanghai()),
-        sorted(&[&random_ids, &current_time, &order_of_partitions, &deleted_virtual_columns])
+        sorted(&[&random_ids, &current_time, &order_of_partitions])
     );
 
     let (random_ids, current_time) = ([136], [10, 18, 119, 122]);
@@ -104,7 +103,8 @@ fn a_rename_into_another_database_names_the_one_in_which_it_works() {
 #[test]
 fn a_transaction_in_chunks_has_the_bytes_of_the_original() {
     let (mut decoder, mut largest) = (Decoder::new(TimeZone::UTC), 0);
-    for theirs in kafka_messages("txn/messages").unwrap() {
+    for theirs in ["txn/messages", "restart/messages"].into_iter().flat_map(|it| kafka_messages(it).unwrap())
+    {
         let event = decoder.event(Binlog::decode(theirs.clone()).unwrap()).unwrap().into_event();
         let Event::Transaction(mut txn) = event else { continue };
         let changes = std::mem::take(&mut txn.changes);

@@ -30,11 +30,17 @@ fn schema_of(change: &SchemaChange) -> &str {
 
 /// Returns all events of user databases, in order of commit_ts.
 pub(crate) fn events(name: &str) -> Vec<Event> {
+    events_with(name, |_| {})
+}
+
+/// Like [`events`], with other settings of the interpreter.
+pub(crate) fn events_with(name: &str, set_up: impl FnOnce(&mut Interpreter)) -> Vec<Event> {
     let (start, end) = job_history_range();
     let jobs = fixtures::meta(name).unwrap().into_iter().filter(|(key, _)| (&start..&end).contains(&key));
     let objects: Vec<SchemaObject> = jobs.flat_map(|(_, json)| objects_of_job(&json).unwrap()).collect();
     let complete = objects.iter().map(|o| o.schema_version).max().unwrap_or(0);
     let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(0)));
+    set_up(&mut interpreter);
     interpreter.add_schema_objects(objects, SchemaVersion(complete)).unwrap();
 
     let mut prewrites: BTreeMap<i64, PrewriteBody> = BTreeMap::new();
