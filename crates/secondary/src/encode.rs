@@ -67,18 +67,22 @@ impl Encoder {
             let columns = values.map(|(value, column)| value::encode(value.as_ref(), column, &self.zone));
             message::Row { columns: columns.collect() }
         };
-        let mutations = changes.iter().map(|change| mutation(&change.kind, row)).collect();
+        let mutation = |change: &RowChange| {
+            let (tp, first, second) = images(&change.kind);
+            Mutation { tp: tp.into(), row: row(first), change_row: second.map(row) }
+        };
+        let mutations = changes.iter().map(mutation).collect();
         Some(message::Table { mutations, ..known.1.clone() })
     }
 }
 
-pub(crate) fn mutation(change: &ChangeKind, row: impl Fn(&Row) -> message::Row) -> Mutation {
-    let (tp, first, second) = match change {
+/// The rows of a change, in the order of a [`Mutation`].
+pub(crate) fn images(change: &ChangeKind) -> (MutationType, &Row, Option<&Row>) {
+    match change {
         ChangeKind::Insert(new) => (MutationType::Insert, new, None),
         ChangeKind::Update { before, after } => (MutationType::Update, after, Some(before)),
         ChangeKind::Delete(old) => (MutationType::Delete, old, None),
-    };
-    Mutation { tp: tp.into(), row: row(first), change_row: second.map(row) }
+    }
 }
 
 impl From<DdlText<'_>> for DdlData {
@@ -92,7 +96,7 @@ impl From<DdlText<'_>> for DdlData {
 }
 
 pub(crate) fn is_same(a: &TableRef, b: &TableRef) -> bool {
-    Arc::ptr_eq(&a.table, &b.table) && a.schema == b.schema
+    Arc::ptr_eq(&a.table, &b.table) && (Arc::ptr_eq(&a.schema, &b.schema) || a.schema == b.schema)
 }
 
 /// If the original must not execute the DDL, the message looks like a transaction without rows to it.

@@ -13,6 +13,7 @@
 mod chunks;
 mod decode;
 mod encode;
+mod field;
 pub mod message;
 mod packer;
 mod rows;

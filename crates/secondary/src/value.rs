@@ -1,16 +1,17 @@
 //! Converts single values.
 
-use binlog_archive::conventions::{in_zone, typed_value};
+use binlog_archive::conventions::typed_value;
 use binlog_catalog::codec::Reader;
 use binlog_catalog::{Column, JsonBinary, TimeKind, Value, tp};
 use bytes::Bytes;
 use jiff::tz::TimeZone;
 
+use crate::field::Field;
 use crate::message;
 
 /// Converts a value of `column`. A TIMESTAMP becomes a local time in `zone`.
 pub(crate) fn encode(value: Option<&Value>, column: &Column, zone: &TimeZone) -> message::Column {
-    let mut fields = encode_plain(value, column, zone);
+    let mut fields = message::Column::from(Field::of(value, column, zone));
     match value {
         None => fields.is_absent = true,
         Some(Value::Json(json)) => {
@@ -18,33 +19,6 @@ pub(crate) fn encode(value: Option<&Value>, column: &Column, zone: &TimeZone) ->
         }
         Some(Value::Time { kind: TimeKind::Timestamp, packed, .. }) => fields.utc_time = Some(*packed),
         Some(_) => {}
-    }
-    fields
-}
-
-/// Like [`encode`], without details.
-pub(crate) fn encode_plain(value: Option<&Value>, column: &Column, zone: &TimeZone) -> message::Column {
-    let mut fields = message::Column::default();
-    let Some(value) = value else {
-        let default = if column.is_generated() { None } else { column.origin_value().ok().flatten() };
-        return encode_plain(Some(&default.unwrap_or(Value::Null)), column, zone);
-    };
-    let text = || value.to_text(column).map(Bytes::from);
-    match value {
-        Value::Null => fields.is_null = Some(true),
-        Value::Int(number) => fields.int64_value = Some(*number),
-        Value::UInt(number) | Value::Enum(number) | Value::Set(number) => fields.uint64_value = Some(*number),
-        Value::Float(number) => fields.double_value = Some(f64::from(*number)),
-        Value::Double(number) => fields.double_value = Some(*number),
-        Value::Year(year) => fields.string_value = Some(year.to_string().into()),
-        Value::Text(bytes) => fields.string_value = Some(bytes.clone()),
-        Value::Bytes(bytes) => fields.bytes_value = Some(bytes.clone()),
-        Value::Bit(_) | Value::Json(_) => fields.bytes_value = text(),
-        Value::Time { kind: TimeKind::Timestamp, packed, fsp } => {
-            let local = in_zone(*packed, zone).map(|(time, _)| time.text(TimeKind::Timestamp, *fsp).into());
-            fields.string_value = local.or_else(text);
-        }
-        Value::Time { .. } | Value::Duration { .. } | Value::Decimal(_) => fields.string_value = text(),
     }
     fields
 }

@@ -42,7 +42,7 @@ impl Reader {
     /// # Errors
     /// [`CodecError::Truncated`].
     pub fn byte(&mut self) -> Result<u8, CodecError> {
-        let byte = self.peek().ok_or(CodecError::Truncated { at: self.at, wanted: 1 })?;
+        let Some(byte) = self.peek() else { return Err(CodecError::Truncated { at: self.at, wanted: 1 }) };
         self.at += 1;
         Ok(byte)
     }
@@ -52,10 +52,10 @@ impl Reader {
     /// # Errors
     /// [`CodecError::Truncated`].
     pub fn slice(&mut self, len: usize) -> Result<&[u8], CodecError> {
-        let error = CodecError::Truncated { at: self.at, wanted: len };
-        let end = self.at.checked_add(len).ok_or(error.clone())?;
-        let slice = self.bytes.get(self.at..end).ok_or(error)?;
-        self.at = end;
+        let Some(slice) = self.bytes.get(self.at..).and_then(|rest| rest.get(..len)) else {
+            return Err(CodecError::Truncated { at: self.at, wanted: len });
+        };
+        self.at += len;
         Ok(slice)
     }
 

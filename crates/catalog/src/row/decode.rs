@@ -12,21 +12,29 @@ impl Plan {
     /// Decodes an inserted row: its handle, then its columns, in TiDB's old row format or in format 2.
     pub(crate) fn insert(&self, bytes: &Bytes) -> Result<ChangeKind, Error> {
         let mut reader = Reader::new(bytes.clone());
-        let handle = self.read_handle(&mut reader)?;
-        let mut row = self.read_row(&mut reader)?;
-        match (&self.handle, handle) {
-            (Handle::RowId, _) | (Handle::Int(None), _) => {}
-            (Handle::Int(Some(offset)), mut datums) => {
-                self.fill_from_handle(&mut row, *offset, datums.pop())?
+        let mut row = match &self.handle {
+            Handle::RowId | Handle::Int(None) => {
+                Datum::decode(&mut reader)?;
+                self.read_row(&mut reader)?
             }
-            (Handle::Common(offsets), datums) => {
-                for (offset, datum) in offsets.iter().zip(datums) {
+            Handle::Int(Some(offset)) => {
+                let handle = Datum::decode(&mut reader)?;
+                let mut row = self.read_row(&mut reader)?;
+                self.fill_from_handle(&mut row, *offset, handle)?;
+                row
+            }
+            Handle::Common(offsets) => {
+                let handle: Result<Vec<Datum>, _> =
+                    offsets.iter().map(|_| Datum::decode(&mut reader)).collect();
+                let (handle, mut row) = (handle?, self.read_row(&mut reader)?);
+                for (offset, datum) in offsets.iter().zip(handle) {
                     if let Some(offset) = offset {
-                        self.fill_from_handle(&mut row, *offset, Some(datum))?;
+                        self.fill_from_handle(&mut row, *offset, datum)?;
                     }
                 }
+                row
             }
-        }
+        };
         for (offset, (value, absent)) in row.iter_mut().zip(&self.absent).enumerate() {
             match absent {
                 Absent::Value(default) if value.is_none() => *value = Some(default.clone()),
@@ -82,7 +90,7 @@ impl Plan {
     }
 
     fn empty_row(&self) -> Row {
-        vec![None; self.target.columns.len()]
+        self.target.columns.iter().map(|_| None).collect()
     }
 
     fn column_name(&self, offset: usize) -> &str {
@@ -103,18 +111,10 @@ impl Plan {
         convert(&column.ty).map_err(|source| Error::Column { column: column.name.clone(), source })
     }
 
-    fn read_handle(&self, reader: &mut Reader) -> Result<Vec<Datum>, Error> {
-        let count = match &self.handle {
-            Handle::RowId | Handle::Int(_) => 1,
-            Handle::Common(columns) => columns.len(),
-        };
-        (0..count).map(|_| Datum::decode(reader).map_err(Error::from)).collect()
-    }
-
     /// Fills an omitted column from the handle. A value in the row takes precedence, because the handle may hold only a
     /// sort key.
-    fn fill_from_handle(&self, row: &mut Row, offset: usize, datum: Option<Datum>) -> Result<(), Error> {
-        if let (Some(free @ None), Some(datum)) = (row.get_mut(offset), datum) {
+    fn fill_from_handle(&self, row: &mut Row, offset: usize, datum: Datum) -> Result<(), Error> {
+        if let Some(free @ None) = row.get_mut(offset) {
             *free = Some(self.convert(offset, |ty| value_of(datum, ty))?);
         }
         Ok(())
