@@ -5,11 +5,11 @@ mod topic;
 
 use std::time::Duration;
 
-use binlog_catalog::encode::{insert_row, prewrite_value};
+use binlog_catalog::encode::{Mutation, delete_row, insert_row, prewrite_value};
 use binlog_proto::binlog::{Binlog, BinlogType};
 use binlog_secondary::message;
 use binlog_testkit::{Client, KafkaBroker, Mariadb, Process, wait_until};
-use binlog_types::SchemaVersion;
+use binlog_types::{SchemaVersion, TableId};
 use prost::Message as _;
 use tokio::task::block_in_place;
 
@@ -21,10 +21,15 @@ const ROW_BYTES: usize = 1000;
 
 /// Commits a transaction for each number of rows, all with one commit_ts.
 async fn commit(client: &mut Client, transactions: &[i64]) -> u64 {
-    let (table, mut binlogs) = (table(10, "t", 2, false), Vec::new());
-    for rows in transactions {
-        let insert = |id| insert_row(&table, id + 1, &row(id, &"x".repeat(ROW_BYTES))).unwrap();
-        let value = prewrite_value(SchemaVersion(2), vec![(table.id, (0..*rows).map(insert).collect())]);
+    let table = table(10, "t", 2, false);
+    let insert = |id| insert_row(&table, id + 1, &row(id, &"x".repeat(ROW_BYTES))).unwrap();
+    commit_changes(client, transactions.iter().map(|rows| (0..*rows).map(insert).collect()).collect()).await
+}
+
+async fn commit_changes(client: &mut Client, transactions: Vec<Vec<Mutation>>) -> u64 {
+    let mut binlogs = Vec::new();
+    for changes in transactions {
+        let value = prewrite_value(SchemaVersion(2), vec![(TableId(10), changes)]);
         let prewrite = Binlog {
             tp: BinlogType::Prewrite as i32,
             start_ts: client.timestamps(1).await,
@@ -145,6 +150,26 @@ async fn the_checkpoint_of_the_original_may_be_in_a_database() {
         assert!(drainer.stop(LIMIT).unwrap().success());
         assert_eq!(select("checkPoint").trim(), json(saved()));
         assert_eq!((messages(&broker, "named"), savepoint(&site)), (vec![(new, 2)], 0));
+    });
+    pump.run_until(async {}).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_deleted_row_has_the_values_of_its_virtual_columns() {
+    let (site, broker) = (Site::new(), KafkaBroker::shared().unwrap());
+    let pump = site.pump("pump").await;
+    let mut client = Client::connect(&pump.addr().to_string()).await;
+    let mut table = table(10, "t", 2, false);
+    table.columns[1].generated_expr = "hex(`id`)".to_owned();
+    client.put_schema(schema(&[&table]), 2).await;
+    let delete = delete_row(&table, 1, &row(10, "A")).unwrap();
+    let commit_ts = commit_changes(&mut client, vec![vec![delete]]).await;
+    block_in_place(|| {
+        let mut drainer = start(&site, &broker, "topic-name = 'virtual'");
+        drainer.wait_for(LIMIT, "the checkpoint", |_| savepoint(&site) >= commit_ts).unwrap();
+        let message = message::Binlog::decode(&topic::read(&broker, "virtual")[0][..]).unwrap();
+        let value = &message.dml_data.unwrap().tables[0].mutations[0].row.columns[1];
+        assert_eq!(value.string_value(), b"A");
     });
     pump.run_until(async {}).await.unwrap();
 }

@@ -84,6 +84,11 @@ fn the_same_workload_gives_the_same_bytes() {
         differences("ddl", "ddl-all/messages", TimeZone::UTC),
         sorted(&[&random_ids, &current_time, &other_tidb, &mistakes_with_rename])
     );
+    // This recording ends before FLASHBACK DATABASE.
+    assert_eq!(
+        differences("ddl", "ddl/messages", TimeZone::UTC),
+        sorted(&[&current_time[..2], &other_tidb[..4], &mistakes_with_rename])
+    );
 }
 
 #[test]
