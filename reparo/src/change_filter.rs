@@ -11,7 +11,7 @@ use crate::net_changes::{TableVersions, VersionId};
 
 #[derive(Debug, Default)]
 pub(crate) struct ChangeFilter {
-    transaction: Option<u64>,
+    transactions: Vec<u64>,
     condition: Option<Condition>,
     versions: TableVersions,
     /// The condition, bound to each table version seen so far.
@@ -19,19 +19,20 @@ pub(crate) struct ChangeFilter {
 }
 
 impl ChangeFilter {
-    /// Selects the changes that match `condition`. If `transaction` is set, selects only from the transaction with that
+    /// Selects the changes that match `condition`. If there are `transactions`, selects only from those with such a
     /// start_ts or commit_ts.
-    pub(crate) fn new(transaction: Option<u64>, condition: Option<Condition>) -> Self {
-        ChangeFilter { transaction, condition, ..ChangeFilter::default() }
+    pub(crate) fn new(transactions: Vec<u64>, condition: Option<Condition>) -> Self {
+        ChangeFilter { transactions, condition, ..ChangeFilter::default() }
     }
 
     pub(crate) fn selects_all(&self) -> bool {
-        self.transaction.is_none() && self.condition.is_none()
+        self.transactions.is_empty() && self.condition.is_none()
     }
 
     /// Whether the transaction with these timestamps passes the `-txn` filter.
     pub(crate) fn selects_transaction(&self, start_ts: StartTs, commit_ts: CommitTs) -> bool {
-        self.transaction.is_none_or(|ts| ts == start_ts.raw() || ts == commit_ts.raw())
+        self.transactions.is_empty()
+            || self.transactions.iter().any(|ts| *ts == start_ts.raw() || *ts == commit_ts.raw())
     }
 
     /// Whether `change` passes both filters.

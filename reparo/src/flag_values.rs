@@ -1,5 +1,6 @@
 //! Reads the values of flags and TOML keys that several commands share.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use binlog_bucket::Location;
@@ -58,7 +59,7 @@ pub(crate) struct RangeFlags {
     start_tso: i64,
     after_tso: i64,
     full_backup: PathBuf,
-    txn: i64,
+    txn: String,
     stop_datetime: String,
     stop_tso: i64,
     before: String,
@@ -78,7 +79,8 @@ impl RangeFlags {
             start_tso: self.start_tso,
             after_tso: self.after_tso,
             full_backup: self.full_backup.clone(),
-            txn: self.txn,
+            // `ChangeFlags` reports an invalid value.
+            txn: transactions(&self.txn).ok().and_then(|all| all.first().copied()).unwrap_or(0).cast_signed(),
             stop_datetime: self.stop_datetime.clone(),
             stop_tso: self.stop_tso,
             before: self.before.clone(),
@@ -376,27 +378,37 @@ impl DestinationFlags {
     }
 }
 
+/// Parses `-txn`, and sorts its values. 0 means that the flag is not set.
+fn transactions(text: &str) -> Result<Vec<u64>, Error> {
+    let mut all = BTreeSet::new();
+    for word in text.split(',').map(str::trim).filter(|_| !matches!(text.trim(), "" | "0")) {
+        match word.parse::<i64>() {
+            Ok(ts @ 1..) => all.insert(ts.cast_unsigned()),
+            _ => return invalid(format!("-txn: {word:?} is not a commit_ts or a start_ts")),
+        };
+    }
+    Ok(all.into_iter().collect())
+}
+
 /// Which changes of the range are selected.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct ChangeFlags {
-    txn: i64,
+    txn: String,
     #[serde(rename = "where")]
     condition: String,
 }
 
 impl ChangeFlags {
-    /// Returns the start_ts or commit_ts of the only selected transaction.
-    pub(crate) fn transaction(&self) -> Result<Option<u64>, Error> {
-        match u64::try_from(self.txn) {
-            Ok(ts) => Ok(Some(ts).filter(|ts| *ts > 0)),
-            Err(_) => invalid("-txn must not be negative"),
-        }
+    /// Returns the start_ts or commit_ts of each selected transaction. Empty: all are selected.
+    pub(crate) fn transactions(&self) -> Result<Vec<u64>, Error> {
+        transactions(&self.txn)
     }
 
     /// Describes the selection as a suffix such as `, transaction 5, where id = 1`. Empty if all changes are selected.
     pub(crate) fn describe(&self) -> String {
-        let transaction = if self.txn == 0 { String::new() } else { format!(", transaction {}", self.txn) };
+        let transactions = self.transactions().unwrap_or_default();
+        let transaction: String = transactions.iter().map(|ts| format!(", transaction {ts}")).collect();
         let condition =
             if self.condition.is_empty() { String::new() } else { format!(", where {}", self.condition) };
         transaction + &condition

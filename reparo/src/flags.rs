@@ -114,7 +114,8 @@ pub(crate) const CHANGES: Group = Group::new(
             "CONDITION",
             "Only rows for which this is true, before or after the change: \"id = 5 AND old.state = 'open'\".",
         ),
-        Flag::integer("txn", "TSO", "Only the transaction with this commit_ts or start_ts.").default("0"),
+        Flag::text("txn", "TSO,…", "Only the transactions with one of these as commit_ts or start_ts.")
+            .repeatable(),
     ],
 );
 

@@ -175,8 +175,8 @@ pub struct LookSettings {
     pub format: ChangeFormat,
     /// A new file; empty: stdout. For Parquet: a directory or a URL.
     pub output_path: PathBuf,
-    /// Show only this transaction: its start_ts or commit_ts.
-    pub transaction: Option<u64>,
+    /// Show only these transactions, by their start_ts or commit_ts. Empty: all.
+    pub transactions: Vec<u64>,
     /// Show only changes of rows for which this is true.
     pub condition: Option<Condition>,
     /// Show only the history of this row.
@@ -259,7 +259,7 @@ struct Search {
 
 impl Search {
     fn new(settings: &LookSettings) -> Self {
-        let filter = ChangeFilter::new(settings.transaction, settings.condition.clone());
+        let filter = ChangeFilter::new(settings.transactions.clone(), settings.condition.clone());
         Search {
             followed: settings.key.clone(),
             shows_ddl: filter.selects_all() && settings.format == ChangeFormat::Description,

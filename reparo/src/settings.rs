@@ -363,7 +363,7 @@ fn look(
         range: range.range(tables)?,
         format,
         output_path: destination.dest_path.clone(),
-        transaction: changes.transaction()?,
+        transactions: changes.transactions()?,
         condition: changes.condition()?,
         key: (!flags.key.is_empty()).then(|| FollowedKey::parse(&flags.key)),
         limit: match u64::try_from(flags.limit) {

@@ -1,7 +1,7 @@
 //! Collects the changes of a range, and what happened to the same rows afterwards.
 
 use binlog_catalog::{Event, RowChange, TableFilter, Transaction};
-use binlog_types::{CommitTs, Range};
+use binlog_types::{CommitTs, Range, StartTs};
 
 use super::plan::UndoPlan;
 use super::report::UndoReport;
@@ -19,8 +19,8 @@ pub struct UndoScope {
     pub range: Range,
     /// This filter selects the name that its table had at commit time.
     pub filter: TableFilter,
-    /// Its transaction has this start_ts or commit_ts.
-    pub transaction: Option<u64>,
+    /// Its transaction has one of these as start_ts or commit_ts. Empty: any transaction.
+    pub transactions: Vec<u64>,
     /// This condition holds for the row before or after the change.
     pub condition: Option<Condition>,
     /// Its transaction is a part of the undo with this id.
@@ -36,6 +36,8 @@ pub struct UndoBuilder {
     filter: TableFilter,
     overwrite_conflicts: bool,
     change_filter: ChangeFilter,
+    /// The transactions of the scope of which nothing was selected so far.
+    pub(super) unseen_transactions: Vec<u64>,
     undo_id: Option<String>,
     /// Whether the current transaction belongs to the undo `undo_id`. Always true without an `undo_id`.
     is_of_undo: bool,
@@ -52,7 +54,8 @@ impl UndoBuilder {
             range: scope.range,
             filter: scope.filter,
             overwrite_conflicts: scope.overwrite_conflicts,
-            change_filter: ChangeFilter::new(scope.transaction, scope.condition),
+            unseen_transactions: scope.transactions.clone(),
+            change_filter: ChangeFilter::new(scope.transactions, scope.condition),
             is_of_undo: scope.undo_id.is_none(),
             undo_id: scope.undo_id,
             net_changes: NetChangeBuilder::new(limits),
@@ -72,6 +75,9 @@ impl UndoBuilder {
                 let is_in_range = self.undo_id.is_none()
                     && self.range.contains(ddl.commit_ts)
                     && self.change_filter.selects_transaction(ddl.start_ts, ddl.commit_ts);
+                if is_in_range {
+                    self.mark_seen(ddl.start_ts, ddl.commit_ts);
+                }
                 self.tables.add_ddl(ddl, is_in_range, &self.filter, &mut self.report);
                 Ok(())
             }
@@ -89,9 +95,14 @@ impl UndoBuilder {
         let is_selected = self.selects(txn, change)?;
         if is_selected {
             self.report.add_selected(txn.commit_ts);
+            self.mark_seen(txn.start_ts, txn.commit_ts);
         }
         self.tables.add_change(change, is_selected);
         self.net_changes.add_change(txn.commit_ts, change, is_selected)
+    }
+
+    fn mark_seen(&mut self, start_ts: StartTs, commit_ts: CommitTs) {
+        self.unseen_transactions.retain(|ts| *ts != start_ts.raw() && *ts != commit_ts.raw());
     }
 
     fn selects(&mut self, txn: &Transaction, change: &RowChange) -> Result<bool, Error> {

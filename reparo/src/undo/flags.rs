@@ -59,7 +59,7 @@ pub(crate) fn settings(
     }
     let settings = UndoSettings {
         range: range_settings,
-        transaction: changes.transaction()?,
+        transactions: changes.transactions()?,
         condition: changes.condition()?,
         database,
         script_path: destination.dest_path.clone(),
@@ -81,7 +81,7 @@ pub(crate) fn settings(
             "undo reads only from pumps: the binlog files of a drainer do not contain the keys of tables",
         );
     }
-    let selects_all = settings.transaction.is_none() && settings.condition.is_none();
+    let selects_all = settings.transactions.is_empty() && settings.condition.is_none();
     if settings.database.is_some() && !range.bounds().has_start() && selects_all {
         return invalid(
             "undo in a database needs a start (-start or -full-backup), -txn or -where. Without them, it would undo all binlogs there are. To check the \

@@ -139,7 +139,7 @@ async fn read_changes(
     let scope = UndoScope {
         range: checked_range.range,
         filter: settings.range.tables.clone(),
-        transaction: settings.transaction,
+        transactions: settings.transactions.clone(),
         condition: settings.condition.clone(),
         undo_id: settings.undo_id.clone(),
         overwrite_conflicts: settings.overwrite_conflicts,
@@ -156,12 +156,13 @@ async fn read_changes(
         Error::Interrupted { .. } => UndoError::Signal.into(),
         error => error,
     })?;
+    let unseen = undo.unseen_transactions.first().copied();
     let plan = undo.finish(range.through)?;
     let UndoReport { selected_changes, ddls, losses, .. } = plan.report();
     let is_empty = *selected_changes == 0 && ddls.is_empty() && losses.is_empty();
-    match (&settings.undo_id, settings.transaction) {
+    match (&settings.undo_id, unseen.or(settings.transactions.first().copied().filter(|_| is_empty))) {
         (Some(id), _) if is_empty => Err(UndoError::Unknown { id: id.clone() }.into()),
-        (None, Some(ts)) if is_empty => Err(UndoError::UnknownTransaction { ts }.into()),
+        (None, Some(ts)) => Err(UndoError::UnknownTransaction { ts }.into()),
         _ => Ok(SelectedChanges { plan, range: checked_range.range, cluster: feed.cluster() }),
     }
 }

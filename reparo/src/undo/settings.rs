@@ -14,8 +14,8 @@ use crate::net_changes::MemoryLimits;
 pub struct UndoSettings {
     /// The range whose changes are undone, and its tables.
     pub range: RangeSettings,
-    /// Undo only this transaction: its start_ts or commit_ts.
-    pub transaction: Option<u64>,
+    /// Undo only these transactions, by their start_ts or commit_ts. Empty: all.
+    pub transactions: Vec<u64>,
     /// Undo only changes of rows for which this is true.
     pub condition: Option<Condition>,
     /// The database to change. `None`: write a SQL script instead.

@@ -27,7 +27,7 @@ const ROWS_PER_PART: usize = 50;
 fn settings(server: &SqlServer) -> UndoSettings {
     UndoSettings {
         range: RangeSettings::new(Source::stores(Vec::new()), ClusterAccess::default(), Bounds::default()),
-        transaction: None,
+        transactions: Vec::new(),
         condition: None,
         database: Some(destination(server)),
         script_path: PathBuf::new(),
