@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use binlog_archive::{Statement, StatementEffect};
-use binlog_catalog::{ChangeKind, Ddl, Event, SchemaChange, TableKind, Transaction};
+use binlog_catalog::{Ddl, Event, SchemaChange, TableKind, Transaction};
 use binlog_range::{CheckedRange, CountedInterval, Counting, RangeSettings, ReadBytes};
 use binlog_render::csv_field;
 use binlog_types::{CommitTs, StartTs, Ts, local_time, utc};
@@ -31,7 +31,7 @@ const MAX_LINES: usize = 200;
 const MAX_STATEMENT_CHARS: usize = 160;
 
 /// Describes one of the largest or longest transactions.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TransactionSummary {
     /// When it committed.
     pub commit_ts: CommitTs,
@@ -39,6 +39,8 @@ pub struct TransactionSummary {
     pub start_ts: StartTs,
     /// The number of changed rows.
     pub rows: u64,
+    /// All changed rows by their kind.
+    pub kinds: RowCounts,
     /// The tables of these rows, as `db.table`.
     pub tables: Vec<String>,
 }
@@ -76,16 +78,9 @@ pub struct Activity {
     /// How many tables and transactions are shown.
     top: usize,
     /// The transaction whose chunks are arriving.
-    unfinished: Option<UnfinishedTransaction>,
+    unfinished: Option<TransactionSummary>,
     /// The flags that name the source of the binlogs, for suggested commands.
     source_flags: SourceFlags,
-}
-
-/// A large transaction whose last chunk has not arrived yet.
-#[derive(Clone, Debug)]
-struct UnfinishedTransaction {
-    summary: TransactionSummary,
-    deleted_rows: u64,
 }
 
 /// What to count, and where to write it.
@@ -212,26 +207,24 @@ impl Activity {
 
     /// Accumulates a transaction, or one chunk of it. Ranks the transaction after its last chunk.
     fn add_transaction(&mut self, txn: &Transaction, tables: Vec<String>) {
-        let rows = txn.changes.len() as u64;
-        let deletes = txn.changes.iter().filter(|change| matches!(change.kind, ChangeKind::Delete(_)));
-        let deleted_rows = deletes.count() as u64;
         let (commit_ts, start_ts) = (txn.commit_ts, txn.start_ts);
-        match &mut self.unfinished {
-            Some(UnfinishedTransaction { summary, deleted_rows: earlier_deleted_rows })
-                if summary.commit_ts == commit_ts && summary.start_ts == start_ts =>
-            {
-                summary.rows += rows;
-                *earlier_deleted_rows += deleted_rows;
-                for table in tables {
-                    if !summary.tables.contains(&table) {
-                        summary.tables.push(table);
-                    }
-                }
-            }
-            _ => {
-                self.finish_transaction();
-                let summary = TransactionSummary { commit_ts, start_ts, rows, tables };
-                self.unfinished = Some(UnfinishedTransaction { summary, deleted_rows });
+        if self
+            .unfinished
+            .as_ref()
+            .is_some_and(|open| (open.commit_ts, open.start_ts) != (commit_ts, start_ts))
+        {
+            self.finish_transaction();
+        }
+        let summary = self.unfinished.get_or_insert_with(|| TransactionSummary {
+            commit_ts,
+            start_ts,
+            ..Default::default()
+        });
+        summary.rows += txn.changes.len() as u64;
+        txn.changes.iter().for_each(|change| summary.kinds.add(&change.kind));
+        for table in tables {
+            if !summary.tables.contains(&table) {
+                summary.tables.push(table);
             }
         }
         if txn.chunk.through.is_none() {
@@ -241,7 +234,8 @@ impl Activity {
 
     /// Ranks the accumulated transaction among the largest and longest ones.
     fn finish_transaction(&mut self) {
-        let Some(UnfinishedTransaction { summary, deleted_rows }) = self.unfinished.take() else { return };
+        let Some(summary) = self.unfinished.take() else { return };
+        let deleted_rows = summary.kinds.deleted;
         if deleted_rows > self.largest_delete.as_ref().map_or(0, |largest| largest.rows) {
             self.largest_delete = Some(TransactionSummary { rows: deleted_rows, ..summary.clone() });
         }
@@ -414,7 +408,7 @@ impl fmt::Display for Activity {
         }
         writeln!(f, "largest transactions:")?;
         for transaction in &self.largest_transactions {
-            let TransactionSummary { commit_ts, start_ts, rows, tables } = transaction;
+            let TransactionSummary { commit_ts, start_ts, rows, tables, .. } = transaction;
             let (time, tables) = (local_time(commit_ts.ts()), tables.join(", "));
             writeln!(f, "  {rows:>8} rows  {time}  commit_ts {commit_ts}  start_ts {start_ts}  {tables}")?;
         }
@@ -423,7 +417,7 @@ impl fmt::Display for Activity {
             writeln!(f, "longest transactions:")?;
         }
         for transaction in &self.longest_transactions {
-            let TransactionSummary { commit_ts, start_ts, rows, tables } = transaction;
+            let TransactionSummary { commit_ts, start_ts, rows, tables, .. } = transaction;
             let (time, tables) = (local_time(commit_ts.ts()), tables.join(", "));
             let seconds = transaction.millis() as f64 / 1000.0;
             writeln!(
@@ -467,6 +461,7 @@ mod tests {
     #[test]
     fn lists_keep_the_greatest() {
         let transaction = |rows| TransactionSummary {
+            kinds: RowCounts::default(),
             commit_ts: CommitTs::new(2),
             start_ts: StartTs::new(1),
             rows,

@@ -33,15 +33,16 @@ pub(crate) fn activity_json(activity: &Activity) -> Value {
 }
 
 fn transactions_json(transactions: &[TransactionSummary]) -> Value {
-    let transactions = transactions.iter().map(|TransactionSummary { commit_ts, start_ts, rows, tables }| {
-        json!({
-            "commit_ts": commit_ts.to_string(),
-            "time": utc(commit_ts.ts()),
-            "start_ts": start_ts.to_string(),
-            "rows": rows,
-            "tables": tables,
-        })
-    });
+    let transactions =
+        transactions.iter().map(|TransactionSummary { commit_ts, start_ts, rows, tables, .. }| {
+            json!({
+                "commit_ts": commit_ts.to_string(),
+                "time": utc(commit_ts.ts()),
+                "start_ts": start_ts.to_string(),
+                "rows": rows,
+                "tables": tables,
+            })
+        });
     transactions.collect()
 }
 
