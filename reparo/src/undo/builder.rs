@@ -1,10 +1,10 @@
 //! Collects the changes of a range, and what happened to the same rows afterwards.
 
-use binlog_catalog::{Event, RowChange, TableFilter, Transaction};
+use binlog_catalog::{Ddl, Event, RowChange, SchemaChange, TableFilter, Transaction};
 use binlog_types::{CommitTs, Range, StartTs};
 
 use super::plan::UndoPlan;
-use super::report::UndoReport;
+use super::report::{Loss, UndoReport};
 use super::tables::FollowedTables;
 use super::undo_table::is_part_of_undo;
 use crate::change_filter::ChangeFilter;
@@ -77,6 +77,7 @@ impl UndoBuilder {
                     && self.change_filter.selects_transaction(ddl.start_ts, ddl.commit_ts);
                 if is_in_range {
                     self.mark_seen(ddl.start_ts, ddl.commit_ts);
+                    self.add_unknown_losses(ddl);
                 }
                 self.tables.add_ddl(ddl, is_in_range, &self.filter, &mut self.report);
                 Ok(())
@@ -99,6 +100,21 @@ impl UndoBuilder {
         }
         self.tables.add_change(change, is_selected);
         self.net_changes.add_change(txn.commit_ts, change, is_selected)
+    }
+
+    /// If a range begins with a DROP DATABASE, the reader starts with the schema after it, and does not know the tables.
+    /// They are lost all the same.
+    fn add_unknown_losses(&mut self, ddl: &Ddl) {
+        let is_first = self.report.selected_changes == 0 && self.report.ddls.is_empty();
+        for change in ddl.changes.iter().filter(|_| is_first) {
+            if let SchemaChange::DropDatabase { database, tables } = change
+                && tables.is_empty()
+                && self.filter.needs_database(&database.name)
+            {
+                let (table, cause) = (format!("{}.*", database.name), "was dropped with its database");
+                self.report.losses.push(Loss { table, cause, commit_ts: ddl.commit_ts });
+            }
+        }
     }
 
     fn mark_seen(&mut self, start_ts: StartTs, commit_ts: CommitTs) {
