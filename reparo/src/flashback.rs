@@ -36,7 +36,7 @@ pub(crate) async fn announce(range: &RangeSettings, moment: Option<CommitTs>) {
 }
 
 /// Returns a line of advice for each lost table that TiDB can still recover.
-pub(crate) async fn advice_for_losses(range: &RangeSettings, losses: &[Loss]) -> Vec<String> {
+pub async fn advice_for_losses(range: &RangeSettings, losses: &[Loss]) -> Vec<String> {
     if losses.is_empty() {
         return Vec::new();
     }

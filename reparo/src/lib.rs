@@ -68,6 +68,7 @@ pub use counts::{Counts, RowCounts};
 pub use diff::{DiffReport, DiffSettings, diff};
 pub use drill::{DrillReport, DrillSettings, drill};
 pub use error::Error;
+pub use flashback::advice_for_losses;
 pub use interval::{end_of_interval, start_of_interval};
 pub use load::{plan_with_backup, restore_with_backup};
 pub use look::{FollowedKey, LookSettings, LookSummary, find_changes, look};
