@@ -1,11 +1,17 @@
 //! The state that all pages share, and their frame.
 
+use std::sync::Arc;
+
 use binlog_cli::without_password;
 use binlog_page::{Link, Page};
 use binlog_types::{ClockHandle, Ts};
 use maud::html;
+use tokio::sync::Semaphore;
 
 use crate::settings::Settings;
+
+/// How many queries run at once. Each needs as much memory as a reparo command.
+pub(crate) const MAX_QUERIES: usize = 3;
 
 /// The navigation: the title and the path of each page.
 const PAGES: [(&str, &str); 5] = [
@@ -22,11 +28,13 @@ pub(crate) struct Console {
     /// `settings.window.range` is the source. Its `cluster` says how to reach the registry and the nodes, with TLS.
     pub(crate) settings: Settings,
     pub(crate) clock: ClockHandle,
+    /// Each running query has a permit.
+    pub(crate) queries: Arc<Semaphore>,
 }
 
 impl Console {
     pub(crate) fn new(settings: Settings, clock: ClockHandle) -> Self {
-        Console { settings, clock }
+        Console { settings, clock, queries: Arc::new(Semaphore::new(MAX_QUERIES)) }
     }
 
     /// The present time.

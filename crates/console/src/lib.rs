@@ -6,13 +6,33 @@
 //! - `routes`: all pages. Start here.
 //! - `access`: who may see them.
 //! - `console`: the state that all pages share.
+//! - `scope`, `command`: from an address to a command.
+//! - `query`: runs a command with progress, and stops it when the browser leaves.
 
 mod access;
+mod axis;
+mod changes;
+mod command;
 mod console;
+mod extent;
+mod findings;
+mod heat_map;
 mod now;
+mod parts;
+mod peaks;
 mod process;
+mod query;
 mod routes;
+mod row;
+mod scope;
+mod script;
 mod settings;
+mod text;
+mod transaction;
+mod transactions;
+mod undo;
+mod when;
+mod window;
 
 pub use process::main;
 pub use settings::PROGRAM;

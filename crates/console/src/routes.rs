@@ -9,7 +9,7 @@ use axum::routing::get;
 
 use crate::access::{self, Access};
 use crate::console::Console;
-use crate::now;
+use crate::{now, row, script, transaction, transactions, undo, when, window};
 
 /// All routes. Every request passes `access` first, also one for an unknown path.
 pub(crate) fn router(console: Console, access: Access) -> Router {
@@ -17,6 +17,13 @@ pub(crate) fn router(console: Console, access: Access) -> Router {
     let script = ([(CONTENT_TYPE, "text/javascript; charset=utf-8")], include_str!("console.js"));
     Router::new()
         .merge(now::router())
+        .route("/", get(when::page))
+        .route("/transactions", get(transactions::page))
+        .route("/transaction", get(transaction::page))
+        .route("/row", get(row::page))
+        .route("/undo", get(undo::page))
+        .route("/undo.sql", get(script::download))
+        .route("/window", get(window::page))
         .route("/console.css", get(style))
         .route("/console.js", get(script))
         .merge(binlog_page::assets())

@@ -66,7 +66,6 @@ pub(crate) struct Settings {
     /// The arguments that every reparo command gets.
     pub(crate) arguments: Vec<String>,
     /// The value of `-memory` for an undo.
-    #[expect(dead_code, reason = "the page for an undo follows")]
     pub(crate) memory: String,
 }
 

@@ -1,0 +1,90 @@
+//! The range that the source has, and that can be read without waiting.
+
+use std::time::Duration;
+
+use anyhow::ensure;
+use binlog_page::Tone;
+use binlog_reparo::WindowSettings;
+use binlog_types::{CommitTs, Range};
+use maud::{Markup, html};
+
+use crate::command::Command;
+use crate::console::Console;
+use crate::parts::notice;
+use crate::scope::Scope;
+use crate::text;
+
+/// An idle pump advances only every few seconds. A page warns if it ends earlier than this before the present.
+const MAX_LAG: Duration = Duration::from_secs(30);
+
+/// Where the binlogs begin, and up to where all pumps are complete.
+///
+/// Without a stop, reparo waits until all pumps have reached the newest one. A page that only shows changes ends at
+/// the slowest pump instead, so it answers at once, and also if a pump is stuck.
+#[derive(Debug)]
+pub(crate) struct Extent {
+    pub(crate) range: Range,
+    /// How much of the newest time is missing.
+    lag: Duration,
+}
+
+impl Extent {
+    pub(crate) async fn read(console: &Console) -> anyhow::Result<Self> {
+        let settings = WindowSettings { backups: Vec::new(), ..console.settings.window.clone() };
+        let window = Box::pin(binlog_reparo::window(&settings)).await?;
+        let ranges = || window.holdings.iter().map(|holding| holding.range);
+        // Of replicas, the fastest one is enough.
+        let complete = window.complete_ranges.last().map(|range| range.through);
+        let through =
+            ranges().map(|range| range.through).min().max(complete).unwrap_or_default().min(window.newest);
+        let mut range = Range { after: ranges().map(|range| range.after).min().unwrap_or_default(), through };
+        if range.after == CommitTs::ZERO && !range.is_empty() {
+            // The source does not know its beginning.
+            range.after = through;
+            let everything = Scope { stop: through.to_string(), ..Scope::default() };
+            let first = Command::new(console, "look", &everything);
+            first
+                .look(|event| {
+                    range.after = event.commit_ts().ts().prev().into();
+                    false
+                })
+                .await?;
+        }
+        let present = if settings.range.cluster.has_registry() { console.now() } else { window.newest.ts() };
+        let lag = present.max(window.newest.ts()).physical().saturating_sub(through.ts().physical());
+        Ok(Extent { range, lag: Duration::from_millis(lag) })
+    }
+
+    /// The part of `range` that the source has.
+    pub(crate) fn clamp(&self, range: Range) -> Range {
+        Range { after: range.after.max(self.range.after), through: range.through.min(self.range.through) }
+    }
+
+    /// Returns the part of the scope's range that the source has, and the scope for a command that reads it.
+    pub(crate) fn limit(&self, console: &Console, scope: &Scope) -> anyhow::Result<(Range, Scope)> {
+        ensure!(!self.range.is_empty(), "the source has no binlogs yet");
+        let range = self.clamp(scope.range(console.now())?);
+        ensure!(
+            !range.is_empty(),
+            "this range is empty, or outside the binlogs. They reach from {}",
+            text::range(self.range)
+        );
+        let mut scope = scope.within(range);
+        if range.after == self.range.after {
+            scope.start.clear();
+        }
+        Ok((range, scope))
+    }
+
+    /// Warns if `range` ends here, although newer changes may exist.
+    pub(crate) fn warning(&self, range: Range) -> Markup {
+        html! {
+            @if range.through == self.range.through && self.lag > MAX_LAG {
+                (notice(Tone::Warning, html! {
+                    "The pumps are complete only up to " (text::time(range.through.ts())) ". This page lacks the last "
+                    (text::duration(self.lag)) ". " a href="/now" { "See what they wait for." }
+                }))
+            }
+        }
+    }
+}

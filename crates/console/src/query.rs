@@ -1,0 +1,132 @@
+//! Runs the query of a page: only a few at once, with progress, and no longer than the browser waits.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use axum::body::Body;
+use axum::response::{IntoResponse, Response};
+use binlog_page::Page;
+use binlog_reparo::with_progress;
+use maud::{Markup, PreEscaped, html};
+use tokio::runtime::Handle;
+use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
+use tokio::time::{Instant, interval_at};
+use tokio_stream::StreamExt as _;
+use tokio_stream::wrappers::ReceiverStream;
+
+use crate::console::Console;
+use crate::parts::failure;
+
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(400);
+/// Marks the place of the answer in the frame. No value can look like it, because values are escaped.
+const ANSWER: &str = "<!-- answer -->";
+
+/// Waits for a free place among the running queries, and runs `query`. Dropping the future stops it. The place stays
+/// taken while the caller keeps the permit.
+///
+/// The query gets a thread of its own, because reparo computes and writes temporary files between its reads.
+pub(crate) async fn run<T: Send + 'static>(
+    console: Arc<Console>,
+    progress: watch::Sender<f64>,
+    query: impl AsyncFnOnce(&Console) -> anyhow::Result<T> + Send + 'static,
+) -> anyhow::Result<(T, OwnedSemaphorePermit)> {
+    let permit = Arc::clone(&console.queries).acquire_owned().await?;
+    progress.send_replace(0.0);
+    let ((mut sender, answer), runtime) = (oneshot::channel(), Handle::current());
+    tokio::task::spawn_blocking(move || {
+        let result = runtime.block_on(async {
+            tokio::select! {
+                biased;
+                () = sender.closed() => None,
+                result = with_progress(progress, Box::pin(query(&console))) => Some(result),
+            }
+        });
+        if let Some(result) = result {
+            let _ = sender.send(result.map(|value| (value, permit)));
+        }
+    });
+    answer
+        .await
+        .context("a panic ended the query. This is a bug: please report it with the console's output")?
+}
+
+/// Sends the frame and `top` at once, then the progress, and at last what `query` returns. The style sheet hides each
+/// line of progress when the next part arrives.
+pub(crate) fn respond(
+    console: Arc<Console>,
+    title: &str,
+    top: &Markup,
+    query: impl AsyncFnOnce(&Console) -> anyhow::Result<Markup> + Send + 'static,
+) -> Response {
+    let frame = console.page(title).render(&html! { (top) (PreEscaped(ANSWER)) }).into_string();
+    let (out, parts) = mpsc::channel(2);
+    tokio::spawn(async move {
+        let (head, tail) = frame.split_once(ANSWER).unwrap_or((&frame, ""));
+        let _ = out.send(head.to_owned()).await;
+        let (started, (observer, progress)) = (Instant::now(), watch::channel(f64::NAN));
+        let mut answer = Box::pin(run(console, observer, query));
+        let mut ticks = interval_at(started + PROGRESS_INTERVAL, PROGRESS_INTERVAL);
+        let answer = loop {
+            tokio::select! {
+                answer = &mut answer => break answer.map_or_else(|error| failure(&error), |(answer, _)| answer),
+                () = out.closed() => return,
+                _ = ticks.tick() => drop(out.try_send(progress_line(*progress.borrow(), started.elapsed()))),
+            }
+        };
+        let seconds = format!("{:.2}", started.elapsed().as_secs_f64());
+        let rest = html! { div #answer { (answer) p.took.dim { "Answered in " (seconds) " s." } } (PreEscaped(tail)) };
+        let _ = out.send(rest.into_string()).await;
+    });
+    (Page::HEADERS, Body::from_stream(ReceiverStream::new(parts).map(Ok::<_, Infallible>))).into_response()
+}
+
+/// `share` is not a number until the query has begun.
+fn progress_line(share: f64, elapsed: Duration) -> String {
+    let line = html! {
+        p.progress {
+            progress value=[(share > 0.0).then(|| format!("{share:.3}"))] {}
+            @if share.is_nan() { "Waiting for other queries" }
+            @else if share > 0.0 { "Reading binlogs: " ((share * 100.0).floor()) " %" }
+            @else { "Waiting for binlogs" }
+            " · " (elapsed.as_secs()) " s · leave the page to stop"
+        }
+    };
+    line.into_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::body::to_bytes;
+    use binlog_types::{SystemClock, Ts};
+
+    use super::*;
+    use crate::console::MAX_QUERIES;
+    use crate::settings::Settings;
+
+    /// Reads a response until it has `text`.
+    async fn read_until(response: Response, text: &str) -> axum::body::BodyDataStream {
+        let mut parts = response.into_body().into_data_stream();
+        while !String::from_utf8_lossy(&parts.next().await.unwrap().unwrap()).contains(text) {}
+        parts
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn queries_wait_for_each_other_and_stop_when_the_browser_leaves() {
+        let settings = Settings::load(vec!["-from-store=a".into()], |_| None, Ts::MAX).unwrap();
+        let console = Arc::new(Console::new(settings, SystemClock::handle()));
+        let endless = || respond(Arc::clone(&console), "", &html! {}, async |_| std::future::pending().await);
+        let mut browsers = Vec::new();
+        for _ in 0..MAX_QUERIES {
+            browsers.push(read_until(endless(), "Waiting for binlogs").await);
+        }
+        browsers.push(read_until(endless(), "Waiting for other queries").await);
+
+        drop(browsers);
+        let failing = respond(console, "", &html! {}, async |_| anyhow::bail!("no <such> table"));
+        let page = to_bytes(failing.into_body(), usize::MAX);
+        let page = tokio::time::timeout(Duration::from_secs(60), page).await.unwrap().unwrap();
+        assert!(String::from_utf8_lossy(&page).contains("No &lt;such&gt; table."), "{page:?}");
+    }
+}

@@ -1,0 +1,100 @@
+//! The page This row: all versions of a row, the newest first (`reparo look -key`).
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use axum::extract::{Query, State};
+use axum::response::Response;
+use binlog_catalog::{Event, Transaction};
+use maud::{Markup, html};
+
+use crate::changes::{self, Change};
+use crate::command::Command;
+use crate::console::Console;
+use crate::extent::Extent;
+use crate::parts::{field, remarks, same_in_terminal};
+use crate::scope::Scope;
+use crate::{query, text};
+
+const TITLE: &str = "This row";
+const PER_PAGE: usize = 100;
+
+pub(crate) async fn page(State(console): State<Arc<Console>>, Query(scope): Query<Scope>) -> Response {
+    let top = html! {
+        div.top {
+            h1 { "What happened to this row?" }
+            form.fields action="/row" {
+                (field("Table", "table", &scope.table, "shop.orders"))
+                (field("Key", "key", &scope.key, "4711, or a=1,b=x"))
+                (field("Or where", "where", &scope.condition, "owner = 'Ann'"))
+                button { "Show" }
+            }
+        }
+    };
+    if scope.table.trim().is_empty() || scope.key.trim().is_empty() && scope.condition.trim().is_empty() {
+        return console.page(TITLE).respond(&html! {
+            (top)
+            p.dim { "Name a table and the key of a row. The page shows all versions of the row, also if its key has changed." }
+        });
+    }
+    query::respond(console, TITLE, &top, async move |console| answer(console, &scope).await)
+}
+
+/// Shows the last changes. `scope.offset`, if set, says that only this many of the first changes count.
+async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
+    let extent = Extent::read(console).await?;
+    let (range, limited) = extent.limit(console, scope)?;
+    let end = if scope.offset == 0 { usize::MAX } else { scope.offset };
+    let (mut last, mut seen) = (VecDeque::new(), 0);
+    let command = Command::new(console, "look", &limited);
+    let each = |event: &Event| {
+        let Event::Transaction(txn @ Transaction { changes, .. }) = event else { return true };
+        let changes = &changes[..changes.len().min(end - seen)];
+        seen += changes.len();
+        last.extend(
+            changes[changes.len().saturating_sub(PER_PAGE)..].iter().map(|change| Change::new(txn, change)),
+        );
+        last.drain(..last.len().saturating_sub(PER_PAGE));
+        seen < end
+    };
+    let summary = command.look(each).await?;
+    let shown: Vec<Change> = last.into_iter().rev().collect();
+    let older = seen - shown.len();
+    Ok(html! {
+        (extent.warning(range)) (remarks(&summary))
+        @if let Some(newest) = shown.first() {
+            @if scope.offset == 0 {
+                div.bar {
+                    div {
+                        strong { "Last change: " (newest.kind) " at " (text::time(newest.commit_ts.ts())) }
+                        span.dim { " · " (text::count(seen as u64, "change"))  }
+                    }
+                    (undo_links(newest))
+                }
+            }
+            (changes::tables(&shown, |change| html! {
+                a href=(Scope::of_transaction(change.commit_ts, change.start_ts).href("/transaction"))
+                    title={ "The transaction with commit_ts " (change.commit_ts) } { (text::commit_time(change.commit_ts)) }
+            }))
+            @if older == 0 { p.dim { "The page covers " (text::range(range)) "." } } @else {
+                p.actions { a.button href=(Scope { offset: older, ..scope.clone() }.href("/row")) { (text::count(older as u64, "older change")) } }
+            }
+        } @else {
+            p.dim { "No change of this row from " (text::range(range)) "." }
+        }
+        (same_in_terminal(&command))
+    })
+}
+
+fn undo_links(change: &Change) -> Markup {
+    let transaction = Scope::of_transaction(change.commit_ts, change.start_ts);
+    html! {
+        div.actions {
+            @if let Some(key) = &change.key {
+                @let Scope { table, condition, .. } = key.condition.clone();
+                a.button href=(Scope { table, condition, ..transaction.clone() }.href("/undo")) { "Take back only this row" }
+            }
+            a.button.main href=(transaction.href("/undo")) { "Take back its transaction" }
+        }
+    }
+}

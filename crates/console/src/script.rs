@@ -1,0 +1,97 @@
+//! The download of an undo as a SQL script.
+
+use std::io::{self, BufWriter, Write};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::anyhow;
+use axum::body::Body;
+use axum::extract::{Query, State};
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use binlog_cli::error_text;
+use binlog_reparo::{UndoPlan, UndoReport, write_undo_script};
+use binlog_types::hides_values;
+use tokio::runtime::Handle;
+use tokio::sync::{mpsc, watch};
+use tokio_stream::wrappers::ReceiverStream;
+
+use crate::command::Command;
+use crate::console::Console;
+use crate::parts::failure;
+use crate::scope::Scope;
+use crate::{query, text};
+
+const PART_BYTES: usize = 64 << 10;
+/// A browser that reads nothing for this long must not keep other queries waiting.
+const SEND_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Plans the undo of what `scope` selects.
+pub(crate) async fn plan(console: &Console, scope: &Scope) -> anyhow::Result<UndoPlan> {
+    Command::new(console, "undo", scope).with(&["-memory", &console.settings.memory]).plan_undo().await
+}
+
+pub(crate) fn file_name(report: &UndoReport) -> String {
+    let first = report.first_selected.unwrap_or(report.range.through);
+    text::formatted(first.ts().physical(), "undo-%m%d-%H%M%S.sql")
+}
+
+pub(crate) async fn download(State(console): State<Arc<Console>>, Query(scope): Query<Scope>) -> Response {
+    let refuse = |status: StatusCode, error| {
+        (status, console.page("Take it back").respond(&failure(&error))).into_response()
+    };
+    if hides_values() {
+        return refuse(
+            StatusCode::FORBIDDEN,
+            anyhow!("this console hides values (-mask), so it writes no SQL"),
+        );
+    }
+    let planned = query::run(Arc::clone(&console), watch::Sender::new(0.0), async move |console| {
+        plan(console, &scope).await
+    });
+    let (mut plan, permit) = match planned.await {
+        Ok(planned) => planned,
+        Err(error) => return refuse(StatusCode::UNPROCESSABLE_ENTITY, error),
+    };
+    let attachment = format!("attachment; filename=\"{}\"", file_name(plan.report()));
+    let (sender, parts) = mpsc::channel(2);
+    let mut browser = Browser { sender, runtime: Handle::current() };
+    tokio::task::spawn_blocking(move || {
+        let written = write_undo_script(
+            &mut plan,
+            &mut BufWriter::with_capacity(PART_BYTES, &mut browser),
+            "the browser",
+        );
+        drop((plan, permit));
+        if let Err(error) = written {
+            // This breaks the connection, so the browser does not take the beginning for the whole script.
+            let error = error_text(&error.into());
+            tracing::warn!("the download of an undo is incomplete: {error}");
+            let _ = browser.sender.blocking_send(Err(io::Error::other(error)));
+        }
+    });
+    let headers = [
+        (header::CONTENT_TYPE, "application/sql"),
+        (header::CONTENT_DISPOSITION, attachment.as_str()),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (header::CACHE_CONTROL, "no-store"),
+    ];
+    (headers, Body::from_stream(ReceiverStream::new(parts))).into_response()
+}
+
+/// Writes the body of a response from a thread that may block.
+struct Browser {
+    sender: mpsc::Sender<io::Result<Vec<u8>>>,
+    runtime: Handle,
+}
+
+impl Write for Browser {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let sent = self.runtime.block_on(self.sender.send_timeout(Ok(bytes.to_vec()), SEND_TIMEOUT));
+        sent.map(|()| bytes.len()).map_err(|_| io::Error::other("it has stopped reading"))
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

@@ -1,0 +1,236 @@
+//! The page Take it back: what an undo does, what it cannot do, and how to run it (`reparo undo`).
+
+use std::sync::Arc;
+
+use axum::extract::{Query, State};
+use axum::response::{IntoResponse as _, Redirect, Response};
+use binlog_cli::error_text;
+use binlog_page::Tone;
+use binlog_reparo::{Conflict, UndoPlan, UndoReport, advice_for_losses, write_undo_script};
+use binlog_types::{CommitTs, RecordId, StartTs, hides_values};
+use maud::{Markup, html};
+
+use crate::command::Command;
+use crate::console::Console;
+use crate::parts::{self, failure, field, notice, range_fields};
+use crate::scope::Scope;
+use crate::{query, script, text};
+
+const TITLE: &str = "Take it back";
+/// How much of the script the page shows.
+const PREVIEW_BYTES: usize = 16 << 10;
+
+pub(crate) async fn page(
+    State(console): State<Arc<Console>>,
+    Query(scope): Query<Scope>,
+    Query(values): Query<Vec<(String, String)>>,
+) -> Response {
+    // The list of transactions sends a value for each one that the user has ticked.
+    let chosen: Vec<_> =
+        values.iter().filter(|(name, _)| name == "chosen").map(|(_, id)| record_id(id)).collect();
+    if !chosen.is_empty() {
+        let chosen: Option<Vec<RecordId>> = chosen.into_iter().collect();
+        return Redirect::to(&Scope::of_transactions(&chosen.unwrap_or_default()).href("/undo"))
+            .into_response();
+    }
+    let form = html! {
+        form.fields action="/undo" {
+            (field("Transactions", "txn", &scope.txn, "all, or commit_ts,…"))
+            (field("Tables", "table", &scope.table, "all, or shop.orders"))
+            (range_fields(&scope, console.now()))
+            (field("Rows where", "where", &scope.condition, "old.state = 'open'"))
+            button { "Show" }
+        }
+    };
+    let top = html! {
+        h1 { (TITLE) }
+        @if scope.txn.is_empty() { (form) } @else { details.selection { summary { "Change the selection" } (form) } }
+    };
+    if [&scope.txn, &scope.table, &scope.start, &scope.condition].iter().all(|value| value.trim().is_empty())
+    {
+        return console.page(TITLE).respond(&html! {
+            (top)
+            p.dim {
+                "Choose a transaction, a table or a range here, or " a href="/" { "find the mistake first" }
+                ". You get the SQL that takes it back and keeps everything else. This page changes no database."
+            }
+        });
+    }
+    query::respond(console, TITLE, &top, async move |console| answer(console, &scope).await)
+}
+
+/// Reads `COMMIT_TS-START_TS`.
+fn record_id(text: &str) -> Option<RecordId> {
+    let (commit_ts, start_ts) = text.split_once('-')?;
+    Some(RecordId {
+        commit_ts: CommitTs::new(commit_ts.parse().ok()?),
+        start_ts: StartTs::new(start_ts.parse().ok()?),
+    })
+}
+
+async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
+    let mut plan = match script::plan(console, scope).await {
+        Ok(plan) => plan,
+        Err(error) if !scope.allow_gaps && error_text(&error).contains("-allow-gaps") => {
+            let href = Scope { allow_gaps: true, ..scope.clone() }.href("/undo");
+            return Ok(
+                html! { (failure(&error)) p { a.button href=(href) { "Continue without the missing binlogs" } } },
+            );
+        }
+        Err(error) => return Err(error),
+    };
+    let report = plan.report().clone();
+    let flashbacks = Box::pin(advice_for_losses(&console.settings.window.range, &report.losses)).await;
+    // The script and the commands must not take back changes that arrive after this page.
+    let mut scope = scope.clone();
+    if scope.stop.trim().is_empty() && scope.before.trim().is_empty() {
+        scope.stop = report.range.through.to_string();
+    }
+    Ok(html! {
+        (verdict(&report, &scope))
+        @if let Some(warning) = plan.size_warning() { (notice(Tone::Warning, text::sentence(&warning))) }
+        @for advice in flashbacks { (notice(Tone::Warning, advice)) }
+        (problems(&report))
+        @if report.changed_rows() > 0 { (effect(&report)) }
+        @if report.conflict_count > 0 { (conflicts(&report, &scope)) }
+        @if report.changed_rows() > 0 { (ways(console, &report, &scope)) }
+        @if report.changed_rows() > 0 && !hides_values() { (preview(&mut plan)?) }
+    })
+}
+
+fn verdict(report: &UndoReport, scope: &Scope) -> Markup {
+    let (rows, checked) = (report.changed_rows(), text::time(report.conflicts_through.ts()));
+    let tone = match (report.is_complete(), rows) {
+        (true, 0) => Tone::Plain,
+        (true, _) if !scope.overwrite => Tone::Good,
+        (false, 0) => Tone::Bad,
+        _ => Tone::Warning,
+    };
+    notice(
+        tone,
+        html! {
+            strong.verdict {
+                @match (report.is_complete(), rows) {
+                    (true, 0) => { "There is nothing to take back." }
+                    (true, _) => { "You can take all of it back: " (text::count(rows, "row")) "." }
+                    (false, 0) if report.conflict_count > 0 => { "These rows have changed again since." }
+                (false, 0) => { "An undo cannot take this back." }
+                    (false, _) => { "You can take back only a part: " (text::count(rows, "row")) "." }
+                }
+            }
+            @if let Some(first) = report.first_selected {
+                "Selected: " (text::count(report.selected_changes, "change"))
+                @if first == report.last_selected { " at " } @else { " from " (text::commit_time(first)) " to " }
+                (text::commit_time(report.last_selected))
+                @if !scope.condition.trim().is_empty() { " where " code { (scope.condition) } }
+                ". "
+            }
+            @if report.unchanged_rows > 0 { "Already as before: " (text::count(report.unchanged_rows, "row")) ". " }
+            @if scope.overwrite {
+                "Later changes of these rows are lost. " a href=(Scope { overwrite: false, ..scope.clone() }.href("/undo")) { "Keep them." }
+            } @else if report.conflict_count == 0 && rows > 0 {
+                "No later change conflicts, up to " (checked) "."
+            }
+        },
+    )
+}
+
+fn problems(report: &UndoReport) -> Markup {
+    html! {
+        @for gap in &report.gaps { (parts::gap(gap)) }
+        @for loss in &report.losses {
+            @let (advice, command) = report.advice_for(loss);
+            (notice(Tone::Bad, html! {
+                code { (loss.table) } " " (loss.cause) " at " (text::time(loss.commit_ts.ts())) ". Its rows are in no binlog. "
+                @if let Some(command) = command { (advice) ":" (parts::command(command)) } @else { (advice) "." }
+            }))
+        }
+        @if !report.losses.is_empty() {
+            p.dim { "Rows that are older than the binlogs need a full backup. " a href="/window" { "See which one you can use." } }
+        }
+        @for (reason, rows) in &report.impossible_rows {
+            (notice(Tone::Bad, html! { (text::count(*rows, "row")) " cannot be undone: " (reason) "." }))
+        }
+        @for ddl in &report.ddls { (notice(Tone::Warning, html! { "This DDL is not undone: " code { (ddl) } })) }
+        @for note in &report.notes { (notice(Tone::Warning, html! { (note) "." })) }
+    }
+}
+
+fn effect(report: &UndoReport) -> Markup {
+    html! {
+        h2 { "Net effect" }
+        table {
+            tr { th { "Table" } th.number { "Rows that come back" } th.number { "Rows that get their old values" } th.number { "Rows that are deleted" } }
+            @for (table, rows) in &report.tables {
+                tr {
+                    td { code { (table) } }
+                    @for rows in [rows.inserted, rows.updated, rows.deleted] { td.number.dim[rows == 0] { (text::number(rows)) } }
+                }
+            }
+        }
+    }
+}
+
+fn conflicts(report: &UndoReport, scope: &Scope) -> Markup {
+    let more = report.conflict_count.saturating_sub(report.conflicts.len() as u64);
+    html! {
+        h2 { (text::count(report.conflict_count, "conflict")) }
+        div.bar {
+            span { "The undo leaves rows as they are if they changed again later." }
+            a.button href=(Scope { overwrite: true, ..scope.clone() }.href("/undo")) { "Undo them, too, and lose the later changes" }
+        }
+        div.wide.short tabindex="0" {
+            table { @for Conflict { row, history } in &report.conflicts { tr { td { code { (row) } } td { (history) } } } }
+        }
+        @if more > 0 { p.dim { "And " (text::number(more)) " more." } }
+    }
+}
+
+/// The ways to run the undo.
+fn ways(console: &Console, report: &UndoReport, scope: &Scope) -> Markup {
+    let file = script::file_name(report);
+    // The download must be the script that this page describes. It fails safely if a row has changed since.
+    let download = Scope { seen_tso: report.conflicts_through.to_string(), ..scope.clone() };
+    let command = Command::new(console, "undo", scope);
+    let conflicts: &[&str] = if report.conflict_count > 0 { &["-leave-conflicts"] } else { &[] };
+    // Reparo refuses to undo the whole history of a table in a database.
+    let may_apply = [&scope.txn, &scope.start, &scope.condition].iter().any(|value| !value.trim().is_empty());
+    html! {
+        h2 { "Run it " span.dim.aside { "This page changes nothing." } }
+        div.cards {
+            div.card {
+                h3 { "As a script" }
+                @if hides_values() {
+                    p { "This console hides values (" code { "-mask" } "), so it writes no SQL." }
+                } @else {
+                    p { a #download.button.main href=(download.href("/undo.sql")) { "Download " (file) } }
+                    p { "Then apply it. It commits only if every row is as the binlogs say." }
+                    (parts::command(format!("mysql -h HOST -P 4000 -u USER -p < {file}")))
+                }
+            }
+            div.card #commands {
+                h3 { "With reparo" }
+                @if !hides_values() { p { "Write the same script:" } (parts::command(format!("{command} > {file}"))) }
+                @if may_apply {
+                    p { "Change the database directly:" }
+                    (parts::command(command.with(conflicts).with(&["-into", "mysql://USER@HOST:4000"])))
+                }
+            }
+        }
+    }
+}
+
+fn preview(plan: &mut UndoPlan) -> anyhow::Result<Markup> {
+    let mut buffer = vec![0; PREVIEW_BYTES];
+    let mut rest = buffer.as_mut_slice();
+    let written = write_undo_script(plan, &mut rest, "the page");
+    let length = PREVIEW_BYTES - rest.len();
+    let is_cut = length == PREVIEW_BYTES;
+    if !is_cut {
+        written?;
+    }
+    Ok(html! {
+        h2 { @if is_cut { "The beginning of the SQL" } @else { "The SQL" } }
+        pre.short tabindex="0" { (String::from_utf8_lossy(&buffer[..length])) @if is_cut { "…" } }
+    })
+}

@@ -1,0 +1,100 @@
+//! The page When: what stands out, and the changes of each table over time (`reparo activity`).
+
+use std::sync::Arc;
+
+use axum::extract::{Query, State};
+use axum::response::Response;
+use binlog_types::{CommitTs, Range, Ts};
+use maud::{Markup, html};
+
+use crate::axis::Axis;
+use crate::command::Command;
+use crate::console::Console;
+use crate::extent::Extent;
+use crate::parts::{field, range_fields, remarks, same_in_terminal};
+use crate::scope::Scope;
+use crate::{findings, heat_map, peaks, query, text};
+
+/// How many of the largest transactions to find. The pumps read two blocks for each.
+pub(crate) const TOP: &str = "4";
+
+pub(crate) async fn page(State(console): State<Arc<Console>>, Query(scope): Query<Scope>) -> Response {
+    let top = html! {
+        div.top {
+            h1 { "When did it happen?" }
+            form.fields action="/" {
+                (field("Tables", "table", &scope.table, "all, or shop.*")) (range_fields(&scope, console.now()))
+                button { "Show" }
+            }
+        }
+    };
+    query::respond(console, "When", &top, async move |console| answer(console, &scope).await)
+}
+
+async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
+    let extent = Extent::read(console).await?;
+    let (range, limited) = extent.limit(console, scope)?;
+    let axis = Axis::new(range);
+    let interval = format!("{}s", axis.interval.as_secs());
+    let command = Command::new(console, "activity", &limited).with(&["-by", &interval, "-top", TOP]);
+    let activity = command.activity().await?;
+    let (peaks, counts) = (peaks::find(&activity), activity.summary.counts);
+    Ok(html! {
+        (extent.warning(range)) (remarks(&activity.summary))
+        (findings::list(&activity, &peaks, &axis, scope))
+        div.bar {
+            div {
+                strong { (text::range(range)) }
+                span.dim { " · " (text::count(counts.transactions, "transaction")) " · " (text::count(counts.rows.total(), "row")) }
+            }
+            (zoom_links(&extent, range, scope))
+        }
+        (heat_map::draw(&activity, &peaks, &axis, scope))
+        p.actions {
+            a.button href=(scope.within(range).href("/transactions")) { "All transactions of this range" }
+            span.dim.keys { kbd { "+" } kbd { "-" } " zoom " kbd { "←" } kbd { "→" } " move, or go from cell to cell " kbd { "0" } " all" }
+        }
+        (same_in_terminal(&command))
+    })
+}
+
+fn zoom_links(extent: &Extent, range: Range, scope: &Scope) -> Markup {
+    // In whole seconds, so that the addresses are short.
+    let seconds =
+        |range: Range| (range.after.ts().next().physical() / 1000, range.through.ts().physical() / 1000 + 1);
+    let (start, end) = seconds(range);
+    let (span, newest) = (end.saturating_sub(start), seconds(extent.range).1);
+    let link = |label: &str, key: &str, start: u64, end: u64| {
+        let [after, through] =
+            [start, end].map(|seconds| CommitTs::from(Ts::compose(seconds * 1000, 0).prev()));
+        let wanted = Range { after, through };
+        let shown = extent.clamp(wanted);
+        let mut target = scope.within(wanted);
+        // Without an end, the page shows newer changes after a reload.
+        if end >= newest {
+            target.before.clear();
+        }
+        if after <= extent.range.after {
+            target.start.clear();
+        }
+        let href = (shown != range && !shown.is_empty()).then(|| target.href("/"));
+        html! { a.button href=[href] data-key=(key) { (label) } }
+    };
+    let (step, third) = (span.div_ceil(2), span / 3);
+    html! {
+        div.actions {
+            span.group {
+                (link("‹", "ArrowLeft", start.saturating_sub(step), if range.after == extent.range.after { end } else { end - step }))
+                (link("Zoom in", "+", start + third, end - third))
+                (link("Zoom out", "-", start.saturating_sub(span), end + span))
+                (link("›", "ArrowRight", if range.through == extent.range.through { start } else { start + step }, end + step))
+            }
+            span.group {
+                @for (label, length) in [("Last 5 min", 300), ("Hour", 3600), ("Day", 86_400)] {
+                    (link(label, "", newest.saturating_sub(length), newest))
+                }
+                (link("All", "0", 0, newest))
+            }
+        }
+    }
+}

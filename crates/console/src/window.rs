@@ -1,0 +1,149 @@
+//! The page How far back: binlogs, gaps and backups on one time line (`reparo window`).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::State;
+use axum::response::Response;
+use binlog_page::Tone;
+use binlog_reparo::{BackupWindow, Window};
+use binlog_types::{CommitTs, Range, SourceGap};
+use maud::{Markup, html};
+
+use crate::axis::Axis;
+use crate::command::Command;
+use crate::console::Console;
+use crate::parts::{self, notice, same_in_terminal};
+use crate::scope::Scope;
+use crate::{query, text};
+
+pub(crate) async fn page(State(console): State<Arc<Console>>) -> Response {
+    query::respond(console, "How far back", &html! { h1 { "How far back can I go?" } }, answer)
+}
+
+async fn answer(console: &Console) -> anyhow::Result<Markup> {
+    let settings = &console.settings.window;
+    let window = Box::pin(binlog_reparo::window(settings)).await?;
+    let mut command = Command::new(console, "window", &Scope::default());
+    for path in &settings.backups {
+        command = command.with(&["-full-backup", &path.to_string_lossy()]);
+    }
+    Ok(html! { (report(&window)) (same_in_terminal(&command)) })
+}
+
+fn report(window: &Window) -> Markup {
+    html! {
+        (notice(if window.reaches_present() { Tone::Good } else { Tone::Bad }, html! {
+            strong.verdict { (text::sentence(&window.verdict().to_lowercase())) }
+            @if let Some(range) = window.complete_ranges.last() {
+                "No binlog is missing from " (text::range(*range))
+                @if range.after != CommitTs::ZERO { ": " (text::duration(length(*range))) }
+                ". "
+            }
+            @if !window.names_backups {
+                "A restore also needs a full backup from that time. To check yours, start the console with " code { "-full-backup DIR" } "."
+            }
+        }))
+        @for holding in &window.holdings {
+            @for gap in &holding.gaps { (parts::gap(&SourceGap { holder: holding.name.clone(), gap: gap.clone() })) }
+        }
+        @for note in &window.notes { (notice(Tone::Warning, text::sentence(note))) }
+        (time_line(window))
+        h2 { "Binlogs" }
+        table {
+            @for range in &window.complete_ranges { tr { td { strong { "Complete" } } td { (text::range(*range)) } } }
+            @for holding in &window.holdings { tr { td { (holding.name) } td { (text::range(holding.range)) } } }
+        }
+        @if !window.backups.is_empty() {
+            h2 { "Backups" }
+            table {
+                tr { th { "Path" } th { "Made" } th { "You can restore" } }
+                @for BackupWindow { path, backup, range, problem } in &window.backups {
+                    tr {
+                        td { code { (path.display()) } }
+                        td.time { @if let Some(backup) = backup { (text::time(backup.tso.ts())) } }
+                        td {
+                            @if let Some(range) = range { "Any moment up to " (text::time(range.through.ts())) ". " }
+                            @else { strong { "The binlogs do not continue it. " } }
+                            @if let Some(problem) = problem { (text::sentence(problem)) }
+                        }
+                    }
+                }
+            }
+        }
+        @if let Some(command) = window.restore_command() { h2 { "To restore" } (parts::command(command)) }
+    }
+}
+
+fn length(range: Range) -> Duration {
+    Duration::from_millis(range.through.ts().physical().saturating_sub(range.after.ts().physical()))
+}
+
+fn time_line(window: &Window) -> Markup {
+    let backups = || window.backups.iter().filter_map(|found| Some((found, found.backup.as_ref()?.tso)));
+    let ends = window.holdings.iter().flat_map(|holding| [holding.range.after, holding.range.through]);
+    let times = || ends.clone().chain(backups().map(|(_, tso)| tso)).filter(|ts| *ts != CommitTs::ZERO);
+    let (Some(first), Some(through)) = (times().min(), times().max()) else { return html! {} };
+    let axis = Axis::new(Range { after: first.ts().prev().into(), through });
+    let bar = |class: &str, range: Range| html! { span class=(class) style=(axis.over(range)) title=(text::range(range)) {} };
+    html! {
+        div.chart {
+            div.line { span {} (axis.labels()) }
+            div.line {
+                strong.name { "Complete" }
+                div.track { @for range in &window.complete_ranges { (bar("span complete", *range)) } }
+            }
+            @for holding in &window.holdings {
+                div.line {
+                    span.name title=(holding.name) { (holding.name) }
+                    div.track { (bar("span", holding.range)) @for gap in &holding.gaps { (bar("gap", gap.range)) } }
+                }
+            }
+            @for (BackupWindow { path, range, .. }, tso) in backups() {
+                div.line {
+                    span.name title=(path.display()) { "backup " (path.file_name().unwrap_or_default().display()) }
+                    div.track {
+                        @if let Some(range) = range { (bar("span complete", *range)) }
+                        span.backup style=(axis.at(tso)) title=(text::time(tso.ts())) {}
+                    }
+                }
+            }
+        }
+        p.legend.dim {
+            span { span.span.complete {} " can be restored" } span { span.span {} " binlogs" }
+            span { span.gap {} " gap" } span { span.backup {} " full backup" }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use binlog_range::Holding;
+    use binlog_types::{Gap, Ts};
+
+    use super::*;
+
+    #[test]
+    fn a_gap_is_drawn_and_named() {
+        let hour = |hour: u64| CommitTs::from(Ts::compose(1_794_960_000_000 + hour * 3_600_000, 0));
+        let range = |after, through| Range { after: hour(after), through: hour(through) };
+        let gaps = vec![Gap::new(range(6, 12), "<lost>")];
+        let page = report(&Window {
+            source: String::new(),
+            holdings: vec![Holding { name: "pump p1".to_owned(), range: range(0, 12), gaps }],
+            complete_ranges: vec![range(0, 6)],
+            newest: hour(12),
+            notes: Vec::new(),
+            backups: Vec::new(),
+            names_backups: false,
+        });
+        let page = page.into_string();
+        for expected in [
+            "is not possible",
+            "06:00:00 to 12:00:00 may be missing: &lt;lost&gt; (pump p1)",
+            "\"gap\" style=\"left:49.",
+        ] {
+            assert!(page.contains(expected), "{expected}: {page}");
+        }
+    }
+}
