@@ -142,7 +142,7 @@ const DEMO: Group = Group::new(
             "DIR",
             "The directory for all files. It must be empty or not exist. Default: a new temporary directory.",
         ),
-        Flag::switch("keep", "Leave the pumps and the drainer running at the end."),
+        Flag::switch("keep", "Leave the pumps and the drainer running at the end, and start the console."),
     ],
 );
 

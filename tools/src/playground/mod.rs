@@ -3,6 +3,7 @@
 //! 1. Two pumps store the binlogs of a made-up bank. A drainer replicates them to SQLite.
 //! 2. Somebody deletes all accounts and drops the database. The drainer replicates that, too.
 //! 3. `reparo` writes an undo script, and restores the state before the accident. Row checksums verify the restore.
+//! 4. With `-keep`, a second accident happens, and the console starts, so that the user can take it back.
 //!
 //! The programs run as child processes. They are stopped when the playground exits, unless `-keep` is given.
 
@@ -30,7 +31,7 @@ pub struct PlaygroundOptions {
     pub sessions: usize,
     /// The seed of the workload.
     pub seed: u64,
-    /// Leaves the pumps and the drainer running.
+    /// Leaves the pumps and the drainer running, and starts the console.
     pub keep: bool,
 }
 
@@ -41,16 +42,24 @@ pub struct PlaygroundOptions {
 pub async fn run(options: PlaygroundOptions) -> anyhow::Result<()> {
     let paths = PlaygroundPaths::prepare(&options)?;
     let mut nodes = Nodes::default();
+    let play = async {
+        steps::run(&paths, &options, &mut nodes).await?;
+        match options.keep {
+            true => Box::pin(steps::open_console(&paths, &options, &mut nodes)).await.map(Some),
+            false => Ok(None),
+        }
+    };
     let played = tokio::select! {
-        played = steps::run(&paths, &options, &mut nodes) => played,
+        played = play => played,
         signal = binlog_cli::shutdown_signal() => Err(anyhow!("ended by signal {}", signal?)),
     };
-    if played.is_ok() && options.keep {
-        steps::print_next_steps(&paths, Some(&nodes.leave()))
+    if let Ok(Some(console)) = &played {
+        steps::print_next_steps(&paths, Some(&nodes.leave()))?;
+        steps::print_console(console)
     } else {
         nodes.stop().await;
         match played {
-            Ok(()) => steps::print_next_steps(&paths, None),
+            Ok(_) => steps::print_next_steps(&paths, None),
             Err(error) => {
                 Err(error.context(format!("the playground's files and logs are in {}", paths.dir.display())))
             }

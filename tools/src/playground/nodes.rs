@@ -26,14 +26,14 @@ struct Node {
 pub(crate) struct Nodes(Vec<Node>);
 
 impl Nodes {
-    /// Starts `executable` in `dir`. Its output goes to `NAME.log` there.
+    /// Starts `executable` in `dir`. Its output goes to `NAME.log` there. Returns its process id.
     pub(crate) fn start(
         &mut self,
         name: &str,
         executable: &Path,
         args: &[&str],
         dir: &Path,
-    ) -> anyhow::Result<()> {
+    ) -> anyhow::Result<u32> {
         let log = dir.join(format!("{name}.log"));
         let out = File::create(&log).with_context(|| format!("create {}", log.display()))?;
         let err = out.try_clone()?;
@@ -49,8 +49,9 @@ impl Nodes {
             .kill_on_drop(true)
             .spawn()
             .with_context(|| format!("start {}", executable.display()))?;
+        let id = child.id().context("a new process has no id")?;
         self.0.push(Node { name: name.to_owned(), child, log });
-        Ok(())
+        Ok(id)
     }
 
     /// Fails if a program has ended.

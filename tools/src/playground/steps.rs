@@ -18,6 +18,8 @@ use super::nodes::Nodes;
 use super::paths::{PUMPS, PlaygroundPaths};
 
 const DATABASE: &str = "bank";
+const BRANCH: &str = "branch";
+const BRANCH_ACCOUNTS: u32 = 2000;
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(40);
 const POLL: Duration = Duration::from_millis(200);
@@ -109,6 +111,45 @@ pub(crate) async fn run(
     say("\nDone. The restored database has exactly the rows that were written before the accident.")
 }
 
+/// Leaves a second accident to the user, in a database that still exists. Starts the console, and returns its address.
+pub(crate) async fn open_console(
+    paths: &PlaygroundPaths,
+    options: &PlaygroundOptions,
+    nodes: &mut Nodes,
+) -> anyhow::Result<String> {
+    say("\n9. Your turn")?;
+    say(&format!(
+        "   A branch of the bank opens. After {} seconds, somebody makes a mistake there.",
+        options.seconds
+    ))?;
+    let cluster = EmbeddedCluster::open(&paths.cluster())?;
+    let settings = Options { seed: options.seed, database: BRANCH.to_owned(), accounts: BRANCH_ACCOUNTS };
+    let mut branch = Workload::connect(&cluster, settings).await?;
+    branch.create_schema().await?;
+    work(&mut branch, options).await?;
+    branch.delete_all("accounts").await?;
+    let after = branch.snapshot().await?;
+    wait(nodes, &paths.replica(), &after, "the replica to lose the rows", Comparison::equal).await?;
+
+    let args = ["binlogctl", "console", "-from", "cluster"];
+    show(&args)?;
+    let pid = nodes.start("console", &paths.executable, &args, &paths.dir)?;
+    std::fs::write(paths.file("console.pid"), format!("{pid}\n"))?;
+    let deadline = Instant::now() + START_TIMEOUT;
+    loop {
+        nodes.check()?;
+        let log = std::fs::read_to_string(paths.file("console.log"))?;
+        let mut whole_lines = log.split_inclusive('\n').filter(|line| line.ends_with('\n')).map(str::trim);
+        if let Some(address) = whole_lines.find(|line| line.starts_with("http://")) {
+            return Ok(address.to_owned());
+        }
+        if Instant::now() >= deadline {
+            bail!("the console has printed no address after {} s", START_TIMEOUT.as_secs());
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}
+
 async fn start_pumps(paths: &PlaygroundPaths, nodes: &mut Nodes) -> anyhow::Result<()> {
     // The demo writes little, so it may run on a nearly full disk.
     let config = "gc = \"1\"\n[storage]\nstop-write-at-available-space = \"256 MiB\"\n";
@@ -149,7 +190,7 @@ fn start_drainer(paths: &PlaygroundPaths, nodes: &mut Nodes) -> anyhow::Result<(
     let args =
         [&["drainer", "-node-id", "drainer-1", "-addr", &paths.drainer], &flags[..], &destination].concat();
     show(&args)?;
-    nodes.start("drainer", &paths.executable, &args, &paths.dir)
+    nodes.start("drainer", &paths.executable, &args, &paths.dir).map(drop)
 }
 
 fn show(args: &[&str]) -> anyhow::Result<()> {
@@ -245,7 +286,15 @@ pub(crate) fn print_next_steps(paths: &PlaygroundPaths, running: Option<&[u32]>)
     say(&format!("  sqlite3 restored.sqlite 'SELECT * FROM \"{DATABASE}.accounts\" LIMIT 5'"))?;
     if let Some(ids) = running {
         let ids: Vec<String> = ids.iter().map(u32::to_string).collect();
-        say(&format!("\nThe pumps and the drainer still run. To stop them: kill {}", ids.join(" ")))?;
+        say(&format!(
+            "\nThe pumps, the drainer and the console still run. To stop them: kill {}",
+            ids.join(" ")
+        ))?;
     }
     say(&format!("\nTo delete all files of the demo: rm -r {}", paths.dir.display()))
+}
+
+/// Invites the user to the console at `address`.
+pub(crate) fn print_console(address: &str) -> anyhow::Result<()> {
+    say(&format!("\nFind the mistake in the branch, and take it back. This address works once:\n  {address}"))
 }
