@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod binlogctl;
+mod console;
 mod database_version;
 mod doctor;
 mod playground;
