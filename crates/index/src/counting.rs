@@ -1,6 +1,6 @@
 //! Counts changes from the index alone, and finds the blocks that may contain the largest transactions.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::SYSTEM_SCHEMAS;
 use binlog_proto::store as wire;
@@ -14,7 +14,8 @@ use crate::selection::{Counting, SelectedRows};
 pub(crate) struct CountedBlock<'a> {
     pub(crate) entry: &'a BlockEntry,
     pub(crate) counts: &'a BlockCounts,
-    pub(crate) tables: &'a [TableEntry],
+    /// For each table in the file: whether it is a system table.
+    pub(crate) is_system: &'a [bool],
     pub(crate) selected: &'a [SelectedRows],
 }
 
@@ -49,9 +50,9 @@ impl CountedBlock<'_> {
     /// Whether all user tables of the block, and no system tables, are selected. The block's totals cover
     /// exactly that set.
     fn selects_user_tables(&self) -> bool {
-        self.entry
-            .table_numbers()
-            .all(|number| self.is_selected(number) != self.tables.get(number).is_none_or(is_system))
+        self.entry.table_numbers().all(|number| {
+            self.is_selected(number) != self.is_system.get(number).is_none_or(|is_system| *is_system)
+        })
     }
 
     /// Whether a scan of `range` can count the block instead of reading it.
@@ -77,20 +78,20 @@ impl CountedBlock<'_> {
 
     /// The number of transactions with a row in a selected table. Returns `None` if the index cannot determine it.
     pub(crate) fn transactions(&self) -> Option<u64> {
+        if self.selects_user_tables() {
+            return Some(self.counts.transactions);
+        }
         let selected = self.selected_tables();
         let sum =
             selected.iter().map(|(position, _)| value(&self.counts.table_transactions, *position)).sum();
         let has_no_shared_transactions = || {
-            let is_user = |number: usize| self.tables.get(number).is_some_and(|table| !is_system(table));
+            let is_user = |number: usize| self.is_system.get(number) == Some(&false);
             let user_tables = self.entry.table_numbers().enumerate().filter(|(_, number)| is_user(*number));
             let all: u64 =
                 user_tables.map(|(position, _)| value(&self.counts.table_transactions, position)).sum();
             let selects_system = selected.iter().any(|(_, number)| !is_user(*number));
             !selects_system && all == self.counts.transactions
         };
-        if self.selects_user_tables() {
-            return Some(self.counts.transactions);
-        }
         (selected.len() <= 1 || has_no_shared_transactions()).then_some(sum)
     }
 
@@ -117,7 +118,7 @@ impl CountedBlock<'_> {
     }
 }
 
-fn is_system(table: &TableEntry) -> bool {
+pub(crate) fn is_system(table: &TableEntry) -> bool {
     SYSTEM_SCHEMAS.iter().any(|schema| schema.eq_ignore_ascii_case(&table.database))
 }
 
@@ -172,7 +173,7 @@ pub(crate) struct CountSum {
 struct IntervalSum {
     transactions: u64,
     /// Inserted, updated and deleted rows, by the table's number in the file.
-    rows: HashMap<usize, [u64; 3]>,
+    rows: Vec<Option<[u64; 3]>>,
 }
 
 impl CountSum {
@@ -180,8 +181,10 @@ impl CountSum {
     pub(crate) fn add(&mut self, start_millis: u64, block: &CountedBlock<'_>, transactions: u64) {
         let interval = self.intervals.entry(start_millis).or_default();
         interval.transactions += transactions;
+        interval.rows.resize(block.selected.len(), None);
         for (position, number) in block.selected_tables() {
-            let [inserted, updated, deleted] = interval.rows.entry(number).or_default();
+            let Some(rows) = interval.rows.get_mut(number) else { continue };
+            let [inserted, updated, deleted] = rows.get_or_insert_default();
             *inserted += value(&block.counts.inserted, position);
             *updated += value(&block.counts.updated, position);
             *deleted += value(&block.counts.deleted, position);
@@ -190,7 +193,8 @@ impl CountSum {
 
     /// Returns the sums with the names of the tables, and resets the sums.
     pub(crate) fn take(&mut self, tables: &[TableEntry]) -> Vec<wire::IntervalCounts> {
-        let table_counts = |(number, [inserted, updated, deleted]): (usize, [u64; 3])| {
+        let table_counts = |(number, rows): (usize, Option<[u64; 3]>)| {
+            let [inserted, updated, deleted] = rows?;
             let TableEntry { database, name, .. } = tables.get(number)?.clone();
             Some(wire::TableCounts { database, table: name, inserted, updated, deleted })
         };
@@ -199,7 +203,7 @@ impl CountSum {
             intervals.map(|(start_millis, IntervalSum { transactions, rows })| wire::IntervalCounts {
                 start_millis,
                 transactions,
-                tables: rows.into_iter().filter_map(table_counts).collect(),
+                tables: rows.into_iter().enumerate().filter_map(table_counts).collect(),
             });
         intervals.collect()
     }

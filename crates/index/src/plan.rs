@@ -7,7 +7,7 @@ use binlog_proto::store as wire;
 use binlog_storage::Store;
 use binlog_types::{CommitTs, Range};
 
-use crate::counting::{BlockMaxima, CountSum, CountedBlock, blocks_with_top_transactions};
+use crate::counting::{BlockMaxima, CountSum, CountedBlock, blocks_with_top_transactions, is_system};
 use crate::directory::{FileName, IndexDirectory, remove};
 use crate::error::Error;
 use crate::format::{BlockCounts, BlockEntry, IndexFile, TableEntry};
@@ -48,6 +48,7 @@ struct OpenFile {
     file: IndexFile,
     /// What the selection wants of each table of the file.
     selected: Vec<SelectedRows>,
+    is_system: Vec<bool>,
     /// Empty unless the scan counts.
     counts: Vec<BlockCounts>,
     sum: CountSum,
@@ -106,7 +107,8 @@ impl Plan {
         match opened {
             Ok((file, counts)) => {
                 let selected = file.outline.tables.iter().map(|table| self.selected_rows(table)).collect();
-                Some(OpenFile { file, selected, counts, sum: CountSum::default() })
+                let is_system = file.outline.tables.iter().map(is_system).collect();
+                Some(OpenFile { file, selected, is_system, counts, sum: CountSum::default() })
             }
             Err(error) => {
                 self.forget_file(name.range, &error);
@@ -220,7 +222,7 @@ impl OpenFile {
         Some(CountedBlock {
             entry: self.file.outline.blocks.get(index)?,
             counts: self.counts.get(index)?,
-            tables: &self.file.outline.tables,
+            is_system: &self.is_system,
             selected: &self.selected,
         })
     }
