@@ -7,7 +7,7 @@ mod settings;
 use std::path::PathBuf;
 
 use binlog_backup::{Backup, BackupKind, find_backups};
-use binlog_range::{RangeFeed, RangeSettings};
+use binlog_range::{RangeFeed, RangeSettings, UnreachablePump};
 use binlog_types::Range;
 
 pub use report::{BackupWindow, Window};
@@ -30,7 +30,16 @@ pub async fn window(settings: &WindowSettings) -> Result<Window, Error> {
     let backups = backups.map_err(|_| Error::ReaderPanicked { position: feed.newest_commit_ts() })??;
     let complete_ranges = feed.complete_ranges();
     let through = complete_ranges.last().map_or(feed.newest_commit_ts(), |range| range.through);
-    let notes = feed.notes(Range { after: through, through });
+    let mut notes = feed.notes(Range { after: through, through });
+    if let RangeFeed::Pumps(pumps) = &feed {
+        // A pump that does not answer has no holding, so say why the ranges are incomplete. Replicas have this note already.
+        for UnreachablePump { host, message, .. } in &pumps.unreachable {
+            let note = format!("note: pump {host} is not read: {message}");
+            if !notes.contains(&note) {
+                notes.push(note);
+            }
+        }
+    }
     let mut windows: Vec<BackupWindow> = backups
         .into_iter()
         .map(|(path, backup)| match backup {
