@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use binlog_page::Tone;
-use binlog_reparo::WindowSettings;
+use binlog_reparo::{Window, WindowSettings};
 use binlog_types::{CommitTs, Range};
 use maud::{Markup, html};
 
@@ -31,7 +31,10 @@ pub(crate) struct Extent {
 impl Extent {
     pub(crate) async fn read(console: &Console) -> anyhow::Result<Self> {
         let settings = WindowSettings { backups: Vec::new(), ..console.settings.window.clone() };
-        let window = Box::pin(binlog_reparo::window(&settings)).await?;
+        Self::of(console, &Box::pin(binlog_reparo::window(&settings)).await?).await
+    }
+
+    pub(crate) async fn of(console: &Console, window: &Window) -> anyhow::Result<Self> {
         let ranges = || window.holdings.iter().map(|holding| holding.range);
         // Of replicas, the fastest one is enough.
         let complete = window.complete_ranges.last().map(|range| range.through);
@@ -50,7 +53,11 @@ impl Extent {
                 })
                 .await?;
         }
-        let present = if settings.range.cluster.has_registry() { console.now() } else { window.newest.ts() };
+        let present = if console.settings.window.range.cluster.has_registry() {
+            console.now()
+        } else {
+            window.newest.ts()
+        };
         let lag = present.max(window.newest.ts()).physical().saturating_sub(through.ts().physical());
         Ok(Extent { range, lag: Duration::from_millis(lag) })
     }

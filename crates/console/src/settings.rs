@@ -21,8 +21,14 @@ const CONSOLE: Group = Group::new(
     .default("127.0.0.1:0")],
 );
 
-const REFUSED: &[(&str, &str)] =
-    &[("format, dest-type, dest-path", "has no effect here: the console writes web pages")];
+const REFUSED: &[(&str, &str)] = &[
+    ("format, dest-type, dest-path", "has no effect here: the console writes web pages"),
+    (
+        "start-datetime, stop-datetime, start-tso, stop-tso",
+        "has no effect here: choose the range on the page",
+    ),
+    ("old-collations", "works only for a restore"),
+];
 
 /// The flags of the console: its own, and those of `reparo window`.
 pub static PROGRAM: LazyLock<Program> = LazyLock::new(|| {

@@ -180,7 +180,7 @@ fn conflicts(report: &UndoReport, scope: &Scope) -> Markup {
             a.button href=(Scope { overwrite: true, ..scope.clone() }.href("/undo")) { "Undo them, too, and lose the later changes" }
         }
         div.wide.short tabindex="0" {
-            table { @for Conflict { row, history } in &report.conflicts { tr { td { code { (row) } } td { (history) } } } }
+            table.conflicts { @for Conflict { row, history } in &report.conflicts { tr { td { code { (row) } } td { (history) } } } }
         }
         @if more > 0 { p.dim { "And " (text::number(more)) " more." } }
     }

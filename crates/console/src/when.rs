@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::{Query, State};
 use axum::response::Response;
+use binlog_reparo::Activity;
 use binlog_types::{CommitTs, Range, Ts};
 use maud::{Markup, html};
 
@@ -47,7 +48,7 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
                 strong { (text::range(range)) }
                 span.dim { " · " (text::count(counts.transactions, "transaction")) " · " (text::count(counts.rows.total(), "row")) }
             }
-            (zoom_links(&extent, range, scope))
+            (zoom_links(&extent, range, changed_range(&activity, &axis), scope))
         }
         (heat_map::draw(&activity, &peaks, &axis, scope))
         p.actions {
@@ -58,7 +59,17 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     })
 }
 
-fn zoom_links(extent: &Extent, range: Range, scope: &Scope) -> Markup {
+/// The range from the first column with changed rows to the last one.
+fn changed_range(activity: &Activity, axis: &Axis) -> Range {
+    let starts = || activity.tables.values().flat_map(|intervals| intervals.keys());
+    let (Some(first), Some(last)) = (starts().min(), starts().max()) else { return axis.range };
+    Range {
+        after: axis.range_of(axis.column(*first)).after,
+        through: axis.range_of(axis.column(*last)).through,
+    }
+}
+
+fn zoom_links(extent: &Extent, range: Range, changed: Range, scope: &Scope) -> Markup {
     // In whole seconds, so that the addresses are short.
     let seconds =
         |range: Range| (range.after.ts().next().physical() / 1000, range.through.ts().physical() / 1000 + 1);
@@ -90,9 +101,10 @@ fn zoom_links(extent: &Extent, range: Range, scope: &Scope) -> Markup {
                 (link("›", "ArrowRight", if range.through == extent.range.through { start } else { start + step }, end + step))
             }
             span.group {
-                @for (label, length) in [("Last 5 min", 300), ("Hour", 3600), ("Day", 86_400)] {
+                @for (label, length) in [("5 min", 300), ("Hour", 3600), ("Day", 86_400)] {
                     (link(label, "", newest.saturating_sub(length), newest))
                 }
+                (link("Changes", "", seconds(changed).0, seconds(changed).1))
                 (link("All", "0", 0, newest))
             }
         }

@@ -13,6 +13,7 @@ use maud::{Markup, html};
 use crate::axis::Axis;
 use crate::command::Command;
 use crate::console::Console;
+use crate::extent::Extent;
 use crate::parts::{self, notice, same_in_terminal};
 use crate::scope::Scope;
 use crate::{query, text};
@@ -28,10 +29,12 @@ async fn answer(console: &Console) -> anyhow::Result<Markup> {
     for path in &settings.backups {
         command = command.with(&["-full-backup", &path.to_string_lossy()]);
     }
-    Ok(html! { (report(&window)) (same_in_terminal(&command)) })
+    let beginning = Extent::of(console, &window).await?.range.after;
+    Ok(html! { (report(&window, beginning)) (same_in_terminal(&command)) })
 }
 
-fn report(window: &Window) -> Markup {
+/// `beginning` is where the binlogs begin. Not every source tells that.
+fn report(window: &Window, beginning: CommitTs) -> Markup {
     html! {
         (notice(if window.reaches_present() { Tone::Good } else { Tone::Bad }, html! {
             strong.verdict { (text::sentence(&window.verdict().to_lowercase())) }
@@ -48,7 +51,7 @@ fn report(window: &Window) -> Markup {
             @for gap in &holding.gaps { (parts::gap(&SourceGap { holder: holding.name.clone(), gap: gap.clone() })) }
         }
         @for note in &window.notes { (notice(Tone::Warning, text::sentence(note))) }
-        (time_line(window))
+        (time_line(window, beginning))
         h2 { "Binlogs" }
         table {
             @for range in &window.complete_ranges { tr { td { strong { "Complete" } } td { (text::range(*range)) } } }
@@ -79,9 +82,10 @@ fn length(range: Range) -> Duration {
     Duration::from_millis(range.through.ts().physical().saturating_sub(range.after.ts().physical()))
 }
 
-fn time_line(window: &Window) -> Markup {
+fn time_line(window: &Window, beginning: CommitTs) -> Markup {
     let backups = || window.backups.iter().filter_map(|found| Some((found, found.backup.as_ref()?.tso)));
     let ends = window.holdings.iter().flat_map(|holding| [holding.range.after, holding.range.through]);
+    let ends = ends.chain([beginning]);
     let times = || ends.clone().chain(backups().map(|(_, tso)| tso)).filter(|ts| *ts != CommitTs::ZERO);
     let (Some(first), Some(through)) = (times().min(), times().max()) else { return html! {} };
     let axis = Axis::new(Range { after: first.ts().prev().into(), through });
@@ -110,7 +114,7 @@ fn time_line(window: &Window) -> Markup {
             }
         }
         p.legend.dim {
-            span { span.span.complete {} " can be restored" } span { span.span {} " binlogs" }
+            span { span.span.complete {} " nothing is missing" } span { span.span {} " binlogs" }
             span { span.gap {} " gap" } span { span.backup {} " full backup" }
         }
     }
@@ -128,7 +132,7 @@ mod tests {
         let hour = |hour: u64| CommitTs::from(Ts::compose(1_794_960_000_000 + hour * 3_600_000, 0));
         let range = |after, through| Range { after: hour(after), through: hour(through) };
         let gaps = vec![Gap::new(range(6, 12), "<lost>")];
-        let page = report(&Window {
+        let window = Window {
             source: String::new(),
             holdings: vec![Holding { name: "pump p1".to_owned(), range: range(0, 12), gaps }],
             complete_ranges: vec![range(0, 6)],
@@ -136,8 +140,8 @@ mod tests {
             notes: Vec::new(),
             backups: Vec::new(),
             names_backups: false,
-        });
-        let page = page.into_string();
+        };
+        let page = report(&window, hour(0)).into_string();
         for expected in [
             "is not possible",
             "06:00:00 to 12:00:00 may be missing: &lt;lost&gt; (pump p1)",

@@ -233,6 +233,7 @@ fn a_dead_pump_is_a_gap(playground: &Playground, browser: &Browser) {
     }
     browser.open(&format!("{}/window", playground.url));
     browser.sees("a restore up to the present is not possible");
+    browser.sees("is not read");
     browser.open(&format!("{}/undo?table=branch.transfers", playground.url));
     browser.sees("No answer.");
     browser.choose("Continue without the missing binlogs");
