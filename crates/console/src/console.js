@@ -5,11 +5,11 @@ for (const button of document.querySelectorAll("button.copy")) {
   button.hidden = false;
   button.addEventListener("click", async () => {
     const code = button.previousElementSibling;
-    getSelection().selectAllChildren(code);
     try {
       await navigator.clipboard.writeText(code.textContent);
       button.textContent = "Copied";
     } catch {
+      getSelection().selectAllChildren(code);
       button.textContent = "Press Ctrl-C";
     }
     setTimeout(() => (button.textContent = "Copy"), 2000);

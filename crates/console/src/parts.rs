@@ -46,7 +46,13 @@ pub(crate) fn remarks(summary: &Summary) -> Markup {
 
 /// A command for a shell, with a button that copies it.
 pub(crate) fn command(command: impl Display) -> Markup {
-    html! { div.command { code { (command) } button.copy type="button" hidden { "Copy" } } }
+    html! {
+        div.command {
+            // So lines break between words, and not at each dash.
+            code { @for word in command.to_string().split_inclusive(' ') { span { (word) } } }
+            button.copy type="button" hidden { "Copy" }
+        }
+    }
 }
 
 /// The command that gives the answer of a page.

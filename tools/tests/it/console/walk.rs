@@ -52,7 +52,7 @@ impl Playground {
     fn save_picture(&self, browser: &Browser, name: &str, scheme: &str) {
         if writes_pictures() {
             let dir = json!(format!("{}/", self.dir.parent().unwrap().display()));
-            browser.script(&format!("for (const e of document.querySelectorAll('.subject, code')) e.textContent = e.textContent.replace({dir}, '/')"));
+            browser.script(&format!("for (const e of document.querySelectorAll('.subject, code span')) e.textContent = e.textContent.replace({dir}, '/')"));
             let images = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/images");
             fs::write(images.join(format!("console-{name}.png")), browser.picture(scheme)).unwrap();
         }
