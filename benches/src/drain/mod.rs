@@ -38,8 +38,6 @@ pub(crate) struct Outcome {
     bulk_rows: u64,
     bulk_bytes: u64,
     raw_rows_per_second: f64,
-    /// The bulk phase once more, from a pump that has finished its own writes.
-    backlog: Option<PhaseUsage>,
     small_transactions_per_second: f64,
     small_rows_per_second: f64,
 }
@@ -49,18 +47,13 @@ impl Outcome {
     pub(crate) fn report(&self, name: &'static str) -> Report {
         let usage = Usage { elapsed: self.bulk.elapsed, cpu: self.bulk.cpu, written: 0, peak: 0 };
         let rows_per_second = self.bulk_rows as f64 / self.bulk.seconds();
-        let report = Report::new(name, self.bulk_rows, self.bulk_bytes, &usage)
+        Report::new(name, self.bulk_rows, self.bulk_bytes, &usage)
             .with("raw loader rows/s", self.raw_rows_per_second)
             .with("speed/raw loader", rows_per_second / self.raw_rows_per_second.max(1e-9))
             .with("small transactions/s", self.small_transactions_per_second)
             .with("small rows/s", self.small_rows_per_second)
             .with("server cpu s", self.bulk.server_cpu)
-            .with_note("an op is a row of the bulk phase; cpu of the pump and of the drainer or reparo");
-        let Some(backlog) = self.backlog else { return report };
-        let rows_per_second = self.bulk_rows as f64 / backlog.seconds();
-        report
-            .with("backlog rows/s", rows_per_second)
-            .with("backlog/raw loader", rows_per_second / self.raw_rows_per_second.max(1e-9))
+            .with_note("an op is a row of the bulk phase; cpu of the pump and of the drainer or reparo")
     }
 }
 
@@ -121,43 +114,16 @@ pub(crate) fn replicate(work: Work, batch: usize, destination: &Destination) -> 
             let bytes_before = destination.file_bytes()?;
             site.write_phase(phase).await?;
             let meter = PhaseMeter::start(destination.server_pid()?)?;
-            wait_until_applied(&drainer, end).await?;
+            while drainer.applied_through() < end {
+                anyhow::ensure!(meter.begun.elapsed() < PHASE_LIMIT, "stuck: {}", drainer.waits_for());
+                tokio::time::sleep(Duration::from_millis(2)).await;
+            }
             destination.sync_files()?;
             *usage = PhaseUsage { file_bytes: destination.file_bytes()? - bytes_before, ..meter.usage()? };
         }
         drainer.run_until(std::future::ready(())).await?;
         Ok(usages)
     })
-}
-
-/// Lets a new drainer send `(after, through]` to another topic. In [`replicate`], the pump still sorts and flushes the
-/// binlogs while the drainer reads them. In a cluster, that work runs on another machine.
-async fn send_backlog(
-    site: &Site,
-    destination: &Destination,
-    batch: usize,
-    (after, through): (CommitTs, CommitTs),
-) -> anyhow::Result<PhaseUsage> {
-    const NAME: &str = "backlog";
-    let mut config = site.drainer(destination, batch);
-    config.data_dir += NAME;
-    (config.node_id, config.syncer.to.topic_name) = (NAME.to_owned(), NAME.to_owned());
-    config.initial_commit_ts = after.as_i64();
-    let drainer = binlog_drainer::Drainer::start(config).await?;
-    let meter = PhaseMeter::start(destination.server_pid()?)?;
-    wait_until_applied(&drainer, through).await?;
-    let usage = meter.usage()?;
-    drainer.run_until(std::future::ready(())).await?;
-    Ok(usage)
-}
-
-async fn wait_until_applied(drainer: &binlog_drainer::Drainer, through: CommitTs) -> anyhow::Result<()> {
-    let begun = Instant::now();
-    while drainer.applied_through() < through {
-        anyhow::ensure!(begun.elapsed() < PHASE_LIMIT, "stuck: {}", drainer.waits_for());
-        tokio::time::sleep(Duration::from_millis(2)).await;
-    }
-    Ok(())
 }
 
 /// Lets reparo restore the binlogs after the pump has received all of them, with one run for each phase.
@@ -191,10 +157,9 @@ fn measure(
         let site = Site::start().await?;
         let size = work.size();
         let (ends, phases) = site.split_phases(work).await.context("send the schema to the pump")?;
-        let [_, small_end, end] = ends.each();
+        let [_, small_end, _] = ends.each();
         let [_, small, bulk] = apply(&site, ends, phases).await?;
         let mut bulk_bytes = if bulk.file_bytes > 0 { bulk.file_bytes } else { size.bulk_bytes };
-        let mut backlog = None;
         let raw_rows_per_second = match destination {
             Destination::Server(server) => raw::mysql(server, batch, destination::CONNECTIONS).await?,
             Destination::File(path) => raw::sqlite(path, batch).await?,
@@ -204,7 +169,6 @@ fn measure(
             Destination::Kafka(broker) => {
                 let elapsed;
                 (elapsed, bulk_bytes) = bare_producer::copy(broker, small_end)?;
-                backlog = Some(send_backlog(&site, destination, batch, (small_end, end)).await?);
                 size.bulk_rows as f64 / elapsed.as_secs_f64()
             }
         };
@@ -213,7 +177,6 @@ fn measure(
             bulk_rows: size.bulk_rows,
             bulk_bytes,
             raw_rows_per_second,
-            backlog,
             small_transactions_per_second: size.small_transactions as f64 / small.seconds(),
             small_rows_per_second: size.small_rows as f64 / small.seconds(),
         })
