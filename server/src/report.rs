@@ -31,12 +31,17 @@ pub(crate) async fn run(context: SharedContext) {
 fn read_store(history: &History) -> Result<StoreReport, String> {
     let (store, snapshot) = (history.store(), history.snapshot());
     let pump = store.node_id();
-    let gaps = snapshot.gaps().into_iter().map(|gap| SourceGap { holder: pump.to_string(), gap });
+    let gaps = snapshot.gaps();
+    let newest_gap_end = gaps.iter().map(|gap| gap.range.through).max().unwrap_or_default();
+    // The store remembers a purged range for ever.
+    let gaps = gaps.into_iter().filter(|gap| gap.range.through > snapshot.safe_point());
+    let gaps = gaps.map(|gap| SourceGap { holder: pump.to_string(), gap });
     Ok(StoreReport {
         begins_after: history.begins_after().map_err(|error| error.to_string())?.max(snapshot.safe_point()),
         unresolved: store.unresolved_count(),
         oldest_unresolved: store.unresolved(1).first().map(|prewrite| prewrite.age),
         gaps: gaps.collect(),
+        newest_gap_end,
     })
 }
 

@@ -72,7 +72,7 @@ impl Gauges<'_> {
         add(
             "binlog_pump_newest_gap_timestamp_seconds",
             "The end of the newest gap. 0: there is none.",
-            store.gaps.newest.first().map_or(0.0, |newest| seconds(newest.gap.range.through)),
+            seconds(store.newest_gap_end),
         )?;
         if store.begins_after == CommitTs::ZERO {
             return Ok(());

@@ -84,8 +84,10 @@ pub struct StoreReport {
     pub unresolved: usize,
     /// The age of the oldest of them.
     pub oldest_unresolved: Option<Duration>,
-    /// The gaps of the history.
+    /// The gaps of the history, without those before its start.
     pub gaps: GapList,
+    /// The end of the newest gap. Binlogs that GC has deleted before a drainer read them count, too. 0: there is none.
+    pub newest_gap_end: CommitTs,
 }
 
 /// A node, as the registry shows it.
