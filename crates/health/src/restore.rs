@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use binlog_cluster::BinlogStatus;
 use binlog_range::RangeFeed;
-use binlog_types::{CommitTs, Range};
+use binlog_types::{CommitTs, NodeId, Range};
 use serde::Serialize;
 
 use crate::failure::Cause;
@@ -23,6 +23,8 @@ pub struct Restorable {
     pub ranges: Vec<Range>,
     /// Whether older ranges are left out, because there are too many gaps.
     pub has_more: bool,
+    /// An offline pump, without whose store the older binlogs of the other pumps cannot be restored.
+    pub offline_pump: Option<NodeId>,
 }
 
 impl Restorable {
@@ -31,11 +33,24 @@ impl Restorable {
         let holdings = feed.holdings();
         let gap_ends = || holdings.iter().flat_map(|holding| &holding.gaps).map(|gap| gap.range.through);
         if gap_ends().count() <= MAX_GAPS {
-            return Restorable { ranges: feed.complete_ranges(), has_more: false };
+            let ranges = feed.complete_ranges();
+            let start = ranges.first().map(|range| range.after);
+            let offline = if let RangeFeed::Pumps(pumps) = feed { &pumps.offline[..] } else { &[] };
+            let has_older = holdings.iter().all(|holding| Some(holding.range.after) < start);
+            let limiting = offline.iter().find(|(_, seen)| has_older && Some(CommitTs::from(*seen)) == start);
+            return Restorable {
+                ranges,
+                has_more: false,
+                offline_pump: limiting.map(|(pump, _)| pump.clone()),
+            };
         }
         let starts = holdings.iter().map(|holding| holding.range.after);
         let (newest, _) = feed.complete_after(gap_ends().chain(starts).max().unwrap_or_default());
-        Restorable { ranges: Vec::from_iter((!newest.is_empty()).then_some(newest)), has_more: true }
+        Restorable {
+            ranges: Vec::from_iter((!newest.is_empty()).then_some(newest)),
+            has_more: true,
+            offline_pump: None,
+        }
     }
 }
 
@@ -94,6 +109,11 @@ impl Restore {
         if restorable.has_more || !older.is_empty() {
             restore.limit("Older binlogs have gaps.");
         }
+        if let Some(pump) = &restorable.offline_pump {
+            restore.limit(&format!(
+                "For older changes, reparo needs the store or the archive of offline pump {pump}."
+            ));
+        }
         restore
     }
 
@@ -120,6 +140,9 @@ impl Restore {
         restorable.ranges.retain(|range| !range.is_empty());
         let mut restore = Self::of_source(&restorable);
         let Some(range) = restore.range else { return restore };
+        if state.pumps.iter().any(|node| node.is_original()) {
+            restore.text += " They may begin later: an original pump does not tell its oldest binlog.";
+        }
         let age = state.age(range.through.ts());
         if age > MAX_WATERMARK_AGE {
             restore.limit(&format!("The last {} cannot be read.", duration_text(age)));

@@ -11,6 +11,9 @@ use serde::de::IgnoredAny;
 use crate::failure::Failure;
 use crate::restore::Restorable;
 
+/// TiDB has no binlogs from this release on.
+const FIRST_WITHOUT_BINLOG: (u32, u32) = (8, 4);
+
 /// The state of a cluster at one moment.
 #[derive(Clone, Debug, Default)]
 pub struct State {
@@ -200,6 +203,8 @@ pub struct Disk {
     pub reserve: u64,
     /// How long the free bytes last if the store grows as it has so far. None: GC keeps its size, or it is not known.
     pub lasts: Option<Duration>,
+    /// Whether the store has binlogs older than the retention. Then it grows only if something holds GC back.
+    pub is_past_retention: bool,
 }
 
 /// What a drainer says about itself.
@@ -255,7 +260,14 @@ impl TidbNode {
         match self.entry.binlog_status {
             BinlogStatus::On | BinlogStatus::Skipping => Some(true),
             BinlogStatus::Off => Some(false),
+            BinlogStatus::Unknown if self.release() >= Some(FIRST_WITHOUT_BINLOG) => Some(false),
             BinlogStatus::Unknown => self.server.answer.given().map(|tidb| tidb.has_binlog),
         }
+    }
+
+    /// The first two numbers of TiDB's version.
+    fn release(&self) -> Option<(u32, u32)> {
+        let mut numbers = self.entry.version.split_once("-TiDB-v")?.1.split('.').map(str::parse);
+        Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
     }
 }

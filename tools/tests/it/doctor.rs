@@ -166,6 +166,16 @@ async fn an_embedded_cluster_is_checked_while_it_breaks() {
     console(&site.root.path().join("p2"))(&["This source names no cluster", "<th>Begins</th>"]);
 }
 
+#[test]
+fn an_offline_pump_takes_its_history_with_it() {
+    let site = Site::embedded();
+    let (_first, (mut second, _)) = (site.pump("p1", ""), site.pump("p2", ""));
+    site.expect(&[], "yes", &[]);
+    let offline = tools().args(["binlogctl", "offline-pump", "-node-id=p2", &site.cluster]).output().unwrap();
+    assert!(offline.status.success() && second.wait(PATIENCE).unwrap().success(), "{offline:?}");
+    assert!(site.expect(&[], "partly", &[]).contains("the store or the archive of offline pump p2"));
+}
+
 /// Answers each path with its text, and gRPC with `Unimplemented`. Its clock is `ahead` of this machine's. Returns its
 /// port, and the requests that it gets.
 async fn serve(answers: Vec<(&'static str, String)>, ahead: Duration) -> (u16, Arc<Mutex<Vec<String>>>) {
@@ -224,6 +234,8 @@ async fn tidb_and_the_originals_nodes_are_checked_and_nothing_is_changed() {
         vec![("/settings", settings), ("/metrics", "tidb_server_critical_error_total 12\n".to_owned())];
     let (status_port, requests) = serve(answers, Duration::ZERO).await;
     let mut etcd = etcd_client::Client::connect([cluster.url()], None).await.unwrap();
+    let br = json!({ "ip": "<nil>", "listening_port": 4000, "status_port": 10080, "binlog_status": "Off" });
+    etcd.put("/tidb/server/info/br", br.to_string(), None).await.unwrap();
     for (binlog_status, finding) in [("Skipping", "problem tidb-skipping"), ("On", "warning tidb-skipped")] {
         let entry = json!({ "ip": "127.0.0.1", "listening_port": 4000, "status_port": status_port, "binlog_status": binlog_status });
         etcd.put("/tidb/server/info/1", entry.to_string(), None).await.unwrap();

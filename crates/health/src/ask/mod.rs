@@ -155,6 +155,8 @@ impl Doctor {
             Err(error) => return Err(Failure::other(error)),
         }
         entries.tidb = registry.tidb_servers().await.map_err(Failure::other)?;
+        // A running BR has an entry, too. It serves no SQL.
+        entries.tidb.retain(|server| server.ip != "<nil>");
         entries.tidb.sort_by_key(TidbServer::address);
         Ok(entries)
     }

@@ -79,12 +79,21 @@ async fn our_pump(asker: &Asker, entry: &NodeStatus, metrics: &Metrics) -> Resul
         let reserve = number("min_free_bytes").unwrap_or(0);
         let files = stats.numbers.iter().filter(|(name, _)| name.ends_with("_file_bytes"));
         let stored = files.fold(0, |sum: u64, (_, bytes)| sum.saturating_add(*bytes));
+        // A pump that returns from offline registers again, but keeps its older binlogs.
+        let history_start = metrics.value("binlog_pump_history_start_timestamp_seconds");
+        let start = history_start.map_or(began_at, |seconds| Ts::compose(seconds.saturating_mul(1000), 0));
         // The safe point of the store alone, without the archive.
-        let oldest = began_at.max(Ts::new(number("safe_point").unwrap_or(0)));
+        let oldest = start.max(Ts::new(number("safe_point").unwrap_or(0)));
         let span =
             Duration::from_millis(Ts::new(stats.watermark).physical().saturating_sub(oldest.physical()));
         let room = disk.available.saturating_sub(reserve);
-        Disk { reserve, lasts: retention.and_then(|retention| lasts(room, stored, span, retention)), ..disk }
+        let lasts = retention.and_then(|retention| lasts(room, stored, span, retention));
+        Disk {
+            reserve,
+            lasts,
+            is_past_retention: retention.is_some_and(|retention| span > retention),
+            ..disk
+        }
     });
     Ok(Pump {
         cluster: Some(ClusterId(hello.cluster_id)),

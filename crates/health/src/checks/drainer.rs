@@ -25,7 +25,8 @@ pub(super) fn check(state: &State, node: &Node<Drainer>, findings: &mut Findings
     if node.entry.state == NodeState::Paused {
         let behind = lag.map(|lag| format!(", and {} behind", duration_text(lag))).unwrap_or_default();
         let advice = format!("If an error has stopped it, its log says why. Start it again. {if_gone}");
-        findings.add(Warning, "paused", format!("It is paused{behind}."), advice);
+        let severity = if lag > Some(LAG_PROBLEM) { Problem } else { Warning };
+        findings.add(severity, "paused", format!("It is paused{behind}."), advice);
     } else if let (Some(drainer), Some(lag)) = (drainer, lag.filter(|lag| *lag > LAG_WARNING)) {
         let waits_for =
             drainer.status.as_ref().map(|status| &status.waits_for).filter(|text| !text.is_empty());

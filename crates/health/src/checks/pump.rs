@@ -69,7 +69,9 @@ pub(super) fn check(state: &State, node: &Node<Pump>, findings: &mut Findings<'_
         let advice = "Its log says more. Free space if the disk is full. After a failed write, repair the disk and restart it.";
         findings.add(severity, "not-recording", format!("It records no changes: {refusal}."), advice);
     } else if let Some(disk) = pump.disk {
-        check_disk(disk, findings);
+        // After a long stop, or with rare writes, a store also has old binlogs.
+        let grows = !disk.is_past_retention || is_gc_held_back(state, pump);
+        check_disk(Disk { lasts: disk.lasts.filter(|_| grows), ..disk }, findings);
     }
     check_watermark(state, pump, severity, findings);
     check_gaps(state, pump, findings);
@@ -121,6 +123,12 @@ fn check_gaps(state: &State, pump: &Pump, findings: &mut Findings<'_>) {
         "Take a full backup, unless you have one from after {through}. A drainer stops at a gap, and its error says how to continue."
     );
     findings.add(if state.age(range.through.ts()) < DAY { Problem } else { Warning }, "gap", text, advice);
+}
+
+fn is_gc_held_back(state: &State, pump: &Pump) -> bool {
+    let lags = state.drainers.iter().filter_map(Node::position).map(|checkpoint| state.age(checkpoint.ts()));
+    let longest = lags.chain([pump.archive_lag]).max();
+    state.hold.as_ref().is_some_and(|hold| hold.is_active(state.now)) || longest > pump.retention
 }
 
 fn check_disk(disk: Disk, findings: &mut Findings<'_>) {

@@ -30,7 +30,7 @@ fn node<T>(name: &str, answer: T) -> Node<T> {
 }
 
 fn restorable(ranges: &[Range]) -> Answer<Restorable> {
-    Answer::Given(Restorable { ranges: ranges.to_vec(), has_more: false })
+    Answer::Given(Restorable { ranges: ranges.to_vec(), ..Restorable::default() })
 }
 
 /// Two pumps and a drainer.
@@ -146,7 +146,13 @@ fn a_stuck_watermark_names_the_transaction() {
 fn disks_archives_holds_and_versions_are_checked() {
     let mut state = healthy();
     state.hold = Some(Hold::new("ann", Ts::MAX));
-    let disk = Disk { available: 500, capacity: 1000, reserve: 100, lasts: Some(Duration::from_secs(HOUR)) };
+    let disk = Disk {
+        available: 500,
+        capacity: 1000,
+        reserve: 100,
+        lasts: Some(Duration::from_secs(HOUR)),
+        ..Disk::default()
+    };
     let first = answer(&mut state.pumps[0]);
     (first.disk, first.version) = (Some(disk), Some("v1".to_owned()));
     let second = answer(&mut state.pumps[1]);
@@ -182,4 +188,31 @@ fn a_drainer_may_lose_a_pump_that_the_doctor_reaches() {
 fn texts_of_others_cannot_control_the_terminal() {
     let state = State { invalid_entries: vec![("\u{1b}[2J\n".to_owned(), "bad".to_owned())], ..healthy() };
     assert!(!expect(&state, Verdict::Yes, &[(Problem, "invalid-entry")]).contains('\u{1b}'));
+}
+
+#[test]
+fn a_new_tidb_sends_no_binlogs_even_if_it_does_not_answer() {
+    let entry = TidbServer { version: "8.0.11-TiDB-v8.5.1".to_owned(), ..TidbServer::default() };
+    let tidb = vec![TidbNode { entry, server: Server::new("tidb:1", Answer::NotAsked) }];
+    expect(&State { tidb, ..healthy() }, Verdict::Partly, &[(Problem, "tidb-binlog")]);
+}
+
+#[test]
+fn a_drainer_that_stays_paused_becomes_a_problem() {
+    let mut state = healthy();
+    state.drainers[0].entry.state = NodeState::Paused;
+    expect(&state, Verdict::Yes, &[(Warning, "paused")]);
+    state.drainers[0].entry.max_commit_ts = ago(2 * HOUR).as_i64();
+    expect(&state, Verdict::Yes, &[(Problem, "paused")]);
+}
+
+#[test]
+fn old_binlogs_fill_a_disk_only_if_something_holds_gc_back() {
+    let mut state = healthy();
+    let lasts = Some(Duration::from_secs(HOUR));
+    answer(&mut state.pumps[0]).disk =
+        Some(Disk { available: 200, capacity: 1000, reserve: 100, lasts, is_past_retention: true });
+    expect(&state, Verdict::Yes, &[]);
+    state.hold = Some(Hold::new("ann", Ts::MAX));
+    expect(&state, Verdict::Yes, &[(Problem, "disk"), (Note, "hold")]);
 }
