@@ -70,5 +70,7 @@ pub(crate) async fn read_batches(
             progress.finish();
             return Ok(counts.skipped);
         }
+        // The next batch is often ready. A caller that has lost interest can drop this future only while it waits.
+        tokio::task::yield_now().await;
     }
 }
