@@ -54,12 +54,14 @@ pub(super) async fn capture_range(settings: &RangeSettings) -> Result<TempDir, E
         capture_error(binlog_capture::Error::TemporaryFile { directory: settings.spool_dir.clone(), source })
     })?;
     let (runtime, settings, path) = (Handle::current(), settings.clone(), directory.path().to_owned());
-    // The capture blocks its thread.
+    // The capture blocks its thread. It ends when the caller stops waiting for it.
+    let (_waiting, given_up) = tokio::sync::oneshot::channel::<()>();
     let captured = tokio::task::spawn_blocking(move || {
         runtime.block_on(async {
             tokio::select! {
                 captured = Box::pin(fill_store(&pd, &settings, range, &path)) => captured.map_err(capture_error)?,
                 error = keep_versions(&pd, range.after) => return Err(error),
+                _ = given_up => return Ok(()),
             }
             renew_safe_point(&pd, range.after).await
         })
