@@ -63,9 +63,9 @@ pub struct Activity {
     pub interval: Duration,
     /// The changed rows by table, then by the start of the interval in milliseconds since 1970.
     pub tables: BTreeMap<String, BTreeMap<u64, RowCounts>>,
-    /// The first DROP and TRUNCATE statements. TiDB writes no binlogs for the rows that they delete.
+    /// The first and the last DROP and TRUNCATE statements. TiDB writes no binlogs for the rows that they delete.
     pub destructive_ddls: Vec<DdlSummary>,
-    /// The first of the other DDLs.
+    /// The first and the last of the other DDLs.
     pub other_ddls: Vec<DdlSummary>,
     /// The transaction that deleted the most rows. Its `rows` counts only the deleted ones.
     pub largest_delete: Option<TransactionSummary>,
@@ -169,7 +169,11 @@ impl Activity {
             Event::Transaction(txn) => txn,
             Event::Ddl(ddl) => {
                 let ddls = if deletes_rows(ddl) { &mut self.destructive_ddls } else { &mut self.other_ddls };
-                if ddls.len() < MAX_LINES && !ddl.early_index_drop {
+                if !ddl.early_index_drop {
+                    // An accident is usually among the last ones.
+                    if ddls.len() == MAX_LINES {
+                        ddls.remove(MAX_LINES / 2);
+                    }
                     let statement = ddl.query.split_whitespace().collect::<Vec<_>>().join(" ");
                     // The original drainer appends an extra semicolon to DDL in binlog files.
                     let statement = statement.trim_end_matches(';').to_owned();
@@ -323,7 +327,7 @@ impl TransactionSummary {
 }
 
 /// Whether a DDL deletes rows. TiDB writes no binlogs for these rows.
-fn deletes_rows(ddl: &Ddl) -> bool {
+pub fn deletes_rows(ddl: &Ddl) -> bool {
     if ddl.changes.is_empty() {
         // A DDL from binlog files has only its text.
         let is_destructive = |effect: &StatementEffect| {

@@ -8,10 +8,11 @@ use binlog_types::{CommitTs, StartTs};
 use crate::condition::{BoundCondition, Condition};
 use crate::error::Error;
 use crate::net_changes::{TableVersions, VersionId};
+use crate::transaction_id::TransactionId;
 
 #[derive(Debug, Default)]
 pub(crate) struct ChangeFilter {
-    transactions: Vec<u64>,
+    transactions: Vec<TransactionId>,
     condition: Option<Condition>,
     versions: TableVersions,
     /// The condition, bound to each table version seen so far.
@@ -19,9 +20,8 @@ pub(crate) struct ChangeFilter {
 }
 
 impl ChangeFilter {
-    /// Selects the changes that match `condition`. If there are `transactions`, selects only from those with such a
-    /// start_ts or commit_ts.
-    pub(crate) fn new(transactions: Vec<u64>, condition: Option<Condition>) -> Self {
+    /// Selects the changes that match `condition`. If there are `transactions`, selects only from these.
+    pub(crate) fn new(transactions: Vec<TransactionId>, condition: Option<Condition>) -> Self {
         ChangeFilter { transactions, condition, ..ChangeFilter::default() }
     }
 
@@ -31,8 +31,7 @@ impl ChangeFilter {
 
     /// Whether the transaction with these timestamps passes the `-txn` filter.
     pub(crate) fn selects_transaction(&self, start_ts: StartTs, commit_ts: CommitTs) -> bool {
-        self.transactions.is_empty()
-            || self.transactions.iter().any(|ts| *ts == start_ts.raw() || *ts == commit_ts.raw())
+        self.transactions.is_empty() || self.transactions.iter().any(|id| id.names(start_ts, commit_ts))
     }
 
     /// Whether `change` passes both filters.

@@ -22,6 +22,7 @@ use crate::flags::{REGISTRY, TIKV};
 use crate::net_changes::MemoryLimits;
 use crate::restore::settings::DestinationSettings;
 use crate::text::Format;
+use crate::transaction_id::TransactionId;
 
 /// The environment variable with the password of `[dest-db]`.
 pub(crate) const PASSWORD_VARIABLE: &str = "Reparo_DEST_DB_PASSWORD";
@@ -74,13 +75,14 @@ pub(crate) struct RangeFlags {
 
 impl RangeFlags {
     pub(crate) fn bounds(&self) -> BoundsSettings {
+        // `ChangeFlags` reports an invalid value.
+        let transactions = transactions(&self.txn).unwrap_or_default();
         BoundsSettings {
             start_datetime: self.start_datetime.clone(),
             start_tso: self.start_tso,
             after_tso: self.after_tso,
             full_backup: self.full_backup.clone(),
-            // `ChangeFlags` reports an invalid value.
-            txn: transactions(&self.txn).ok().and_then(|all| all.first().copied()).unwrap_or(0).cast_signed(),
+            txn: transactions.iter().map(|id| id.earliest_commit()).min().unwrap_or(0).cast_signed(),
             stop_datetime: self.stop_datetime.clone(),
             stop_tso: self.stop_tso,
             before: self.before.clone(),
@@ -379,13 +381,10 @@ impl DestinationFlags {
 }
 
 /// Parses `-txn`, and sorts its values. 0 means that the flag is not set.
-fn transactions(text: &str) -> Result<Vec<u64>, Error> {
+fn transactions(text: &str) -> Result<Vec<TransactionId>, Error> {
     let mut all = BTreeSet::new();
     for word in text.split(',').map(str::trim).filter(|_| !matches!(text.trim(), "" | "0")) {
-        match word.parse::<i64>() {
-            Ok(ts @ 1..) => all.insert(ts.cast_unsigned()),
-            _ => return invalid(format!("-txn: {word:?} is not a commit_ts or a start_ts")),
-        };
+        all.insert(word.parse().map_err(|why| Error::Config(format!("-txn: {why}")))?);
     }
     Ok(all.into_iter().collect())
 }
@@ -400,8 +399,8 @@ pub(crate) struct ChangeFlags {
 }
 
 impl ChangeFlags {
-    /// Returns the start_ts or commit_ts of each selected transaction. Empty: all are selected.
-    pub(crate) fn transactions(&self) -> Result<Vec<u64>, Error> {
+    /// Returns the selected transactions. Empty: all are selected.
+    pub(crate) fn transactions(&self) -> Result<Vec<TransactionId>, Error> {
         transactions(&self.txn)
     }
 

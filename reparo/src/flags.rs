@@ -114,7 +114,7 @@ pub(crate) const CHANGES: Group = Group::new(
             "CONDITION",
             "Only rows for which this is true, before or after the change: \"id = 5 AND old.state = 'open'\".",
         ),
-        Flag::text("txn", "TSO,…", "Only the transactions with one of these as commit_ts or start_ts.")
+        Flag::text("txn", "TSO,…", "Only the transactions with one of these as commit_ts or start_ts. COMMIT_TS-START_TS names exactly one.")
             .repeatable(),
     ],
 );

@@ -53,11 +53,12 @@ mod settings;
 mod summary;
 mod table_copy;
 mod text;
+mod transaction_id;
 mod undo;
 mod window;
 
 pub use action_log::{ActionsSettings, actions};
-pub use activity::{Activity, ActivitySettings, DdlSummary, TransactionSummary, activity};
+pub use activity::{Activity, ActivitySettings, DdlSummary, TransactionSummary, activity, deletes_rows};
 pub use advice::source_arguments;
 pub use backup::{BackupReport, BackupSettings, backup};
 pub use binlog_types::utc;
@@ -84,6 +85,7 @@ pub use settings::{LogSettings, Task};
 pub use summary::Summary;
 pub use table_copy::{CopiedTable, TableCopyReport, TableCopySettings, copy_tables};
 pub use text::Format;
+pub use transaction_id::TransactionId;
 pub use undo::{
     Conflict, Loss, UndoBuilder, UndoError, UndoPlan, UndoReport, UndoScope, UndoSettings, plan_undo, undo,
     write_undo_script,

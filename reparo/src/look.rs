@@ -18,6 +18,7 @@ use crate::masks::EventMask;
 use crate::read_events::read_batches;
 use crate::row_text::{change_text, values_text};
 use crate::summary::Summary;
+use crate::transaction_id::TransactionId;
 
 /// The most keys of one row to look up in the index. With more keys, the reader stops filtering by key.
 const MAX_WANTED_KEYS: usize = 16;
@@ -176,7 +177,7 @@ pub struct LookSettings {
     /// A new file; empty: stdout. For Parquet: a directory or a URL.
     pub output_path: PathBuf,
     /// Show only these transactions, by their start_ts or commit_ts. Empty: all.
-    pub transactions: Vec<u64>,
+    pub transactions: Vec<TransactionId>,
     /// Show only changes of rows for which this is true.
     pub condition: Option<Condition>,
     /// Show only the history of this row.

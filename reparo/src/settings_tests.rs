@@ -228,7 +228,7 @@ fn an_undo_that_would_take_back_everything_is_refused() {
     assert!(refused_pumps(Command::Undo, &["-txn=405367742791680000,"]).contains("-txn"));
     let two = [&PUMPS[..], &["-txn=405367742791680009", "-txn=405367742791680001"]].concat();
     let Ok(Task::Undo(two)) = load(Command::Undo, &two) else { panic!("two transactions are refused") };
-    assert_eq!(two.transactions, [405367742791680001, 405367742791680009]);
+    assert_eq!(two.transactions, [405367742791680001, 405367742791680009].map(crate::TransactionId::Either));
     assert_eq!(two.range.bounds.after.raw(), 405367742791680000);
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("reparo.toml");

@@ -11,6 +11,7 @@ use crate::change_filter::ChangeFilter;
 use crate::condition::Condition;
 use crate::error::Error;
 use crate::net_changes::{MemoryLimits, NetChangeBuilder};
+use crate::transaction_id::TransactionId;
 
 /// Selects the changes to undo. A change must meet all conditions.
 #[derive(Debug, Default)]
@@ -20,7 +21,7 @@ pub struct UndoScope {
     /// This filter selects the name that its table had at commit time.
     pub filter: TableFilter,
     /// Its transaction has one of these as start_ts or commit_ts. Empty: any transaction.
-    pub transactions: Vec<u64>,
+    pub transactions: Vec<TransactionId>,
     /// This condition holds for the row before or after the change.
     pub condition: Option<Condition>,
     /// Its transaction is a part of the undo with this id.
@@ -37,7 +38,7 @@ pub struct UndoBuilder {
     overwrite_conflicts: bool,
     change_filter: ChangeFilter,
     /// The transactions of the scope of which nothing was selected so far.
-    pub(super) unseen_transactions: Vec<u64>,
+    pub(super) unseen_transactions: Vec<TransactionId>,
     undo_id: Option<String>,
     /// Whether the current transaction belongs to the undo `undo_id`. Always true without an `undo_id`.
     is_of_undo: bool,
@@ -118,7 +119,7 @@ impl UndoBuilder {
     }
 
     fn mark_seen(&mut self, start_ts: StartTs, commit_ts: CommitTs) {
-        self.unseen_transactions.retain(|ts| *ts != start_ts.raw() && *ts != commit_ts.raw());
+        self.unseen_transactions.retain(|id| !id.names(start_ts, commit_ts));
     }
 
     fn selects(&mut self, txn: &Transaction, change: &RowChange) -> Result<bool, Error> {

@@ -3,6 +3,7 @@
 //! A failed undo in a database returns [`UndoError::NothingChanged`], [`UndoError::Stopped`] or
 //! [`UndoError::Conflicts`]. All three say what has changed in the database. The first two wrap the cause.
 
+use crate::transaction_id::TransactionId;
 use binlog_types::ByteSize;
 
 /// The underlying error. It can be of any type, because reading the binlogs may fail, too.
@@ -142,7 +143,7 @@ pub enum UndoError {
     )]
     UnknownTransaction {
         /// The value of `-txn`.
-        ts: u64,
+        ts: TransactionId,
     },
     /// The resumed undo planned different changes than the interrupted run, although it read the same binlogs.
     #[error(

@@ -8,6 +8,7 @@ use binlog_types::CommitTs;
 
 use crate::condition::Condition;
 use crate::net_changes::MemoryLimits;
+use crate::transaction_id::TransactionId;
 
 /// What to undo, and how.
 #[derive(Clone, Debug)]
@@ -15,7 +16,7 @@ pub struct UndoSettings {
     /// The range whose changes are undone, and its tables.
     pub range: RangeSettings,
     /// Undo only these transactions, by their start_ts or commit_ts. Empty: all.
-    pub transactions: Vec<u64>,
+    pub transactions: Vec<TransactionId>,
     /// Undo only changes of rows for which this is true.
     pub condition: Option<Condition>,
     /// The database to change. `None`: write a SQL script instead.

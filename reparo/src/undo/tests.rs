@@ -214,7 +214,7 @@ async fn a_single_transaction_is_undone() {
     let before_drop = mark("seed", "before_drop");
     assert!(deletes > 0);
     let mut one = scope(CommitTs::ZERO, before_drop);
-    one.transactions = vec![txn.start_ts.raw()];
+    one.transactions = vec![crate::TransactionId::Either(txn.start_ts.raw())];
     let mut plan = undo_of(&events, one, before_drop, MemoryLimits::default());
     assert_eq!(plan.report().selected_changes, txn.changes.len() as u64);
     for server in servers(&events, before_drop).await {
@@ -236,7 +236,7 @@ fn later_ddls_of_other_tables_do_not_concern_an_undone_transaction() {
     let events = events("seed");
     let end = mark("seed", "end");
     let (txn, _) = mistake(&events);
-    let transactions = vec![txn.start_ts.raw()];
+    let transactions = vec![crate::TransactionId::Either(txn.start_ts.raw())];
     let plan = undo_of(
         &events,
         UndoScope { transactions, ..scope(CommitTs::ZERO, end) },
@@ -415,7 +415,8 @@ async fn purged_binlogs_are_a_gap_in_the_report() {
     let of_undo = UndoSettings { undo_id: Some("undo-1".to_owned()), ..settings.clone() };
     let unknown = undo(&of_undo, std::future::pending()).await.unwrap_err();
     assert!(matches!(unknown, Error::Undo(UndoError::Unknown { .. })), "{unknown}");
-    let of_transaction = UndoSettings { transactions: vec![7], ..settings.clone() };
+    let of_transaction =
+        UndoSettings { transactions: vec![crate::TransactionId::Either(7)], ..settings.clone() };
     let unknown = undo(&of_transaction, std::future::pending()).await.unwrap_err();
     assert!(matches!(unknown, Error::Undo(UndoError::UnknownTransaction { ts: 7 })), "{unknown}");
 
