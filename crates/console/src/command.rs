@@ -16,6 +16,8 @@ use crate::scope::Scope;
 #[derive(Clone, Debug)]
 pub(crate) struct Command {
     words: Vec<String>,
+    /// The value of `-mask`. Only the shown command has it: the console masks values for its whole process.
+    masks: String,
     now: Ts,
 }
 
@@ -25,6 +27,7 @@ impl Command {
         let now = console.now();
         Command {
             words: [&[name.to_owned()], &console.settings.arguments[..], &scope.arguments(now)].concat(),
+            masks: console.settings.log.mask.join(","),
             now,
         }
     }
@@ -77,6 +80,9 @@ impl fmt::Display for Command {
         for word in &self.words {
             write!(f, " {}", shell_word(&if is_source { without_password(word) } else { word.clone() }))?;
             is_source = word.starts_with("-from") || word == "-pd-urls";
+        }
+        if !self.masks.is_empty() {
+            write!(f, " -mask {}", shell_word(&self.masks))?;
         }
         Ok(())
     }

@@ -79,6 +79,9 @@ fn of_peak(peak: &Peak<'_>, cause: Option<&TransactionSummary>, axis: &Axis, sco
         0 => format!("This table usually has no {}s.", peak.kind.name()),
         rows => format!("Usual are up to {} in {}.", text::number(rows), text::duration(axis.interval)),
     };
+    let by_others = cause.map_or(peak.rows, |cause| peak.rows.saturating_sub(peak.kind.of(&cause.kinds)));
+    // The usual work of the same interval is not part of the accident.
+    let has_others = by_others > peak.usual.saturating_mul(2);
     let cell = scope.within(range).of_table(peak.table);
     Finding {
         tone: if peak.kind == Kind::Delete { Tone::Bad } else { Tone::Warning },
@@ -86,16 +89,17 @@ fn of_peak(peak: &Peak<'_>, cause: Option<&TransactionSummary>, axis: &Axis, sco
         what: html! { (text::count(peak.rows, peak.kind.name())) " in " code { (peak.table) } },
         detail: match cause {
             Some(transaction) => {
-                format!("One transaction changed {}. {usual}", text::count(transaction.kinds.total(), "row"))
+                let rows = text::count(transaction.kinds.total(), "row");
+                let others =
+                    format!(" Other transactions made {}.", text::count(by_others, peak.kind.name()));
+                format!("One transaction changed {rows}.{} {usual}", if has_others { &others } else { "" })
             }
             None => usual,
         },
-        links: match cause {
-            Some(transaction) => transaction_links(transaction, scope),
-            None => html! {
-                @if axis.interval.as_secs() > 1 { a.button href=(cell.href("/")) { "Zoom in" } }
-                a.button href=(cell.href("/transactions")) { "Show the transactions" }
-            },
+        links: html! {
+            @if cause.is_none() && axis.interval.as_secs() > 1 { a.button href=(cell.href("/")) { "Zoom in" } }
+            @if cause.is_none() || has_others { a.button href=(cell.href("/transactions")) { "Show the transactions" } }
+            @if let Some(transaction) = cause { (transaction_links(transaction, scope)) }
         },
     }
 }

@@ -5,14 +5,16 @@ use std::sync::Arc;
 
 use axum::extract::{Query, State};
 use axum::response::Response;
-use binlog_catalog::{Event, Transaction};
+use binlog_catalog::Event;
+use binlog_page::Tone;
+use binlog_reparo::deletes_rows;
 use maud::{Markup, html};
 
 use crate::changes::{self, Change};
 use crate::command::Command;
 use crate::console::Console;
 use crate::extent::Extent;
-use crate::parts::{field, remarks, same_in_terminal};
+use crate::parts::{field, notice, remarks, same_in_terminal};
 use crate::scope::Scope;
 use crate::{query, text};
 
@@ -46,9 +48,21 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     let (range, limited) = extent.limit(console, scope)?;
     let end = if scope.offset == 0 { usize::MAX } else { scope.offset };
     let (mut last, mut seen) = (VecDeque::new(), 0);
+    // The first DROP or TRUNCATE after the last change.
+    let mut later_ddl = None;
     let command = Command::new(console, "look", &limited);
     let each = |event: &Event| {
-        let Event::Transaction(txn @ Transaction { changes, .. }) = event else { return true };
+        let txn = match event {
+            Event::Transaction(txn) => txn,
+            Event::Ddl(ddl) => {
+                if deletes_rows(ddl) {
+                    later_ddl.get_or_insert_with(|| ddl.clone());
+                }
+                return true;
+            }
+        };
+        later_ddl = None;
+        let changes = &txn.changes;
         let changes = &changes[..changes.len().min(end - seen)];
         seen += changes.len();
         last.extend(
@@ -62,6 +76,12 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     let older = seen - shown.len();
     Ok(html! {
         (extent.warning(range)) (remarks(&summary))
+        @if let Some(ddl) = &later_ddl {
+            (notice(Tone::Bad, html! {
+                code { (ddl.query.chars().take(160).collect::<String>()) } " at " (text::time(ddl.commit_ts.ts()))
+                " may have deleted this row. " a href=(Scope::at(ddl.commit_ts).href("/undo")) { "How to restore" }
+            }))
+        }
         @if let Some(newest) = shown.first() {
             @if scope.offset == 0 {
                 div.bar {
@@ -69,7 +89,7 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
                         strong { "Last change: " (newest.kind) " at " (text::time(newest.commit_ts.ts())) }
                         span.dim { " · " (text::count(seen as u64, "change"))  }
                     }
-                    (undo_links(newest))
+                    @if later_ddl.is_none() { (undo_links(newest)) }
                 }
             }
             (changes::tables(&shown, |change| html! {

@@ -1,5 +1,6 @@
 //! What a page is about. Its address has these values, under the names of reparo's flags.
 
+use binlog_reparo::TransactionId;
 use binlog_types::{CommitTs, Range, RecordId, StartTs, Ts, local_time, output_zone, parse_ts, with_date};
 use serde::Deserialize;
 use url::form_urlencoded::Serializer;
@@ -33,10 +34,14 @@ impl Scope {
 
     /// Selects transactions. A commit_ts is not enough, because several transactions can share it.
     pub(crate) fn of_transactions(ids: &[RecordId]) -> Self {
-        // The binlog files of the original have no start_ts.
-        let number =
-            |id: &RecordId| if id.start_ts == StartTs::ZERO { id.commit_ts.ts() } else { id.start_ts.ts() };
-        let txn = ids.iter().map(|id| number(id).to_string()).collect::<Vec<_>>().join(",");
+        let name = |id: &RecordId| match ids {
+            // The binlog files of the original have no start_ts.
+            _ if id.start_ts == StartTs::ZERO => id.commit_ts.to_string(),
+            [_] => id.start_ts.to_string(),
+            // A transaction between them may have the start_ts of one of them as its commit_ts.
+            _ => TransactionId::Both(*id).to_string(),
+        };
+        let txn = ids.iter().map(name).collect::<Vec<_>>().join(",");
         let [start, stop] = [ids.iter().min(), ids.iter().max()]
             .map(|id| id.map(|id| id.commit_ts.to_string()).unwrap_or_default());
         Scope { txn, start, stop, ..Scope::default() }
@@ -51,6 +56,17 @@ impl Scope {
     pub(crate) fn within(&self, range: Range) -> Self {
         let [start, before] = [range.after, range.through].map(|ts| exact_time(ts.ts().next()));
         Scope { start, before, stop: String::new(), offset: 0, ..self.clone() }
+    }
+
+    /// The same selection, which ends at `through` and means the same at a later time.
+    pub(crate) fn fixed(&self, through: CommitTs, now: Ts) -> anyhow::Result<Self> {
+        let start = moment(&self.start, now)?.map(exact_time).unwrap_or_default();
+        Ok(Scope { start, stop: through.to_string(), before: String::new(), ..self.clone() })
+    }
+
+    /// Whether it reaches back to the oldest binlog.
+    pub(crate) fn is_whole_history(&self) -> bool {
+        self.txn.trim().is_empty() && self.start.trim().is_empty()
     }
 
     /// The same range, with only the table of this name (`db.table`).

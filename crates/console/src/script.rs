@@ -10,8 +10,10 @@ use axum::extract::{Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use binlog_cli::error_text;
+use binlog_render::hex;
 use binlog_reparo::{UndoPlan, UndoReport, write_undo_script};
 use binlog_types::hides_values;
+use sha2::{Digest as _, Sha256};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
@@ -31,9 +33,12 @@ pub(crate) async fn plan(console: &Console, scope: &Scope) -> anyhow::Result<Und
     Command::new(console, "undo", scope).with(&["-memory", &console.settings.memory]).plan_undo().await
 }
 
-pub(crate) fn file_name(report: &UndoReport) -> String {
+/// Each script has its own name. A browser renames a second file with the same name, and the page's command would then apply
+/// the first one.
+pub(crate) fn file_name(report: &UndoReport, scope: &Scope) -> String {
     let first = report.first_selected.unwrap_or(report.range.through);
-    text::formatted(first.ts().physical(), "undo-%m%d-%H%M%S.sql")
+    let time = text::formatted(first.ts().physical(), "%m%d-%H%M%S");
+    format!("undo-{time}-{}.sql", hex(&Sha256::digest(scope.href(""))[..3]))
 }
 
 pub(crate) async fn download(State(console): State<Arc<Console>>, Query(scope): Query<Scope>) -> Response {
@@ -47,13 +52,13 @@ pub(crate) async fn download(State(console): State<Arc<Console>>, Query(scope): 
         );
     }
     let planned = query::run(Arc::clone(&console), watch::Sender::new(0.0), async move |console| {
-        plan(console, &scope).await
+        plan(console, &scope).await.map(|plan| (file_name(plan.report(), &scope), plan))
     });
-    let (mut plan, permit) = match planned.await {
+    let ((name, mut plan), permit) = match planned.await {
         Ok(planned) => planned,
         Err(error) => return refuse(StatusCode::UNPROCESSABLE_ENTITY, error),
     };
-    let attachment = format!("attachment; filename=\"{}\"", file_name(plan.report()));
+    let attachment = format!("attachment; filename=\"{name}\"");
     let (sender, parts) = mpsc::channel(2);
     let mut browser = Browser { sender, runtime: Handle::current() };
     tokio::task::spawn_blocking(move || {

@@ -76,7 +76,10 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
             strong { (text::range(range)) }
             div.actions {
                 a.button href=(without_condition.href("/")) { "Zoom to this range" }
-                a.button href=(scope.within(range).href("/undo")) { "Take back all these changes" }
+                // Nobody wants to take back the whole history.
+                @if range.after > extent.range.after {
+                    a.button href=(scope.within(range).href("/undo")) { "Take back all changes of this range" }
+                }
             }
         }
         @if !largest.is_empty() {

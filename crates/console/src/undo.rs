@@ -6,8 +6,8 @@ use axum::extract::{Query, State};
 use axum::response::{IntoResponse as _, Redirect, Response};
 use binlog_cli::error_text;
 use binlog_page::Tone;
-use binlog_reparo::{Conflict, UndoPlan, UndoReport, advice_for_losses, write_undo_script};
-use binlog_types::{CommitTs, RecordId, StartTs, hides_values};
+use binlog_reparo::{Conflict, TransactionId, UndoPlan, UndoReport, advice_for_losses, write_undo_script};
+use binlog_types::{RecordId, hides_values};
 use maud::{Markup, html};
 
 use crate::command::Command;
@@ -46,12 +46,17 @@ pub(crate) async fn page(
         h1 { (TITLE) }
         @if scope.txn.is_empty() { (form) } @else { details.selection { summary { "Change the selection" } (form) } }
     };
-    if [&scope.txn, &scope.table, &scope.start, &scope.condition].iter().all(|value| value.trim().is_empty())
-    {
+    if scope.is_whole_history() && scope.condition.trim().is_empty() {
         return console.page(TITLE).respond(&html! {
             (top)
+            @if !scope.table.trim().is_empty() {
+                (notice(Tone::Warning, html! {
+                    "Say from when. Without a start, the undo would also delete the rows that were inserted long before the mistake. "
+                    a href=(scope.href("/")) { "See when this table changed." }
+                }))
+            }
             p.dim {
-                "Choose a transaction, a table or a range here, or " a href="/" { "find the mistake first" }
+                "Choose a transaction, or a table and a range here, or " a href="/" { "find the mistake first" }
                 ". You get the SQL that takes it back and keeps everything else. This page changes no database."
             }
         });
@@ -59,13 +64,8 @@ pub(crate) async fn page(
     query::respond(console, TITLE, &top, async move |console| answer(console, &scope).await)
 }
 
-/// Reads `COMMIT_TS-START_TS`.
 fn record_id(text: &str) -> Option<RecordId> {
-    let (commit_ts, start_ts) = text.split_once('-')?;
-    Some(RecordId {
-        commit_ts: CommitTs::new(commit_ts.parse().ok()?),
-        start_ts: StartTs::new(start_ts.parse().ok()?),
-    })
+    if let Ok(TransactionId::Both(id)) = text.parse() { Some(id) } else { None }
 }
 
 async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
@@ -82,9 +82,9 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     let report = plan.report().clone();
     let flashbacks = Box::pin(advice_for_losses(&console.settings.window.range, &report.losses)).await;
     // The script and the commands must not take back changes that arrive after this page.
-    let mut scope = scope.clone();
-    if scope.stop.trim().is_empty() && scope.before.trim().is_empty() {
-        scope.stop = report.range.through.to_string();
+    let mut scope = scope.fixed(report.range.through, console.now())?;
+    if scope.overwrite {
+        scope = seen(&report, &scope);
     }
     Ok(html! {
         (verdict(&report, &scope))
@@ -98,11 +98,16 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     })
 }
 
+/// Limits an undo to the later changes that this page knows. It fails safely if a row has changed since.
+fn seen(report: &UndoReport, scope: &Scope) -> Scope {
+    Scope { seen_tso: report.conflicts_through.to_string(), ..scope.clone() }
+}
+
 fn verdict(report: &UndoReport, scope: &Scope) -> Markup {
     let (rows, checked) = (report.changed_rows(), text::time(report.conflicts_through.ts()));
     let tone = match (report.is_complete(), rows) {
         (true, 0) => Tone::Plain,
-        (true, _) if !scope.overwrite => Tone::Good,
+        (true, _) if !scope.overwrite && !scope.is_whole_history() => Tone::Good,
         (false, 0) => Tone::Bad,
         _ => Tone::Warning,
     };
@@ -114,7 +119,7 @@ fn verdict(report: &UndoReport, scope: &Scope) -> Markup {
                     (true, 0) => { "There is nothing to take back." }
                     (true, _) => { "You can take all of it back: " (text::count(rows, "row")) "." }
                     (false, 0) if report.conflict_count > 0 => { "These rows have changed again since." }
-                (false, 0) => { "An undo cannot take this back." }
+                    (false, 0) => { "An undo cannot take this back." }
                     (false, _) => { "You can take back only a part: " (text::count(rows, "row")) "." }
                 }
             }
@@ -125,9 +130,10 @@ fn verdict(report: &UndoReport, scope: &Scope) -> Markup {
                 @if !scope.condition.trim().is_empty() { " where " code { (scope.condition) } }
                 ". "
             }
+            @if scope.is_whole_history() { "Without a start, these rows go back to the beginning of the binlogs. " }
             @if report.unchanged_rows > 0 { "Already as before: " (text::count(report.unchanged_rows, "row")) ". " }
             @if scope.overwrite {
-                "Later changes of these rows are lost. " a href=(Scope { overwrite: false, ..scope.clone() }.href("/undo")) { "Keep them." }
+                "Later changes of these rows are lost. " a href=(Scope { overwrite: false, seen_tso: String::new(), ..scope.clone() }.href("/undo")) { "Keep them." }
             } @else if report.conflict_count == 0 && rows > 0 {
                 "No later change conflicts, up to " (checked) "."
             }
@@ -177,7 +183,7 @@ fn conflicts(report: &UndoReport, scope: &Scope) -> Markup {
         h2 { (text::count(report.conflict_count, "conflict")) }
         div.bar {
             span { "The undo leaves rows as they are if they changed again later." }
-            a.button href=(Scope { overwrite: true, ..scope.clone() }.href("/undo")) { "Undo them, too, and lose the later changes" }
+            a.button href=(Scope { overwrite: true, ..seen(report, scope) }.href("/undo")) { "Undo them, too, and lose the later changes" }
         }
         div.wide.short tabindex="0" {
             table.conflicts { @for Conflict { row, history } in &report.conflicts { tr { td { code { (row) } } td { (history) } } } }
@@ -188,13 +194,10 @@ fn conflicts(report: &UndoReport, scope: &Scope) -> Markup {
 
 /// The ways to run the undo.
 fn ways(console: &Console, report: &UndoReport, scope: &Scope) -> Markup {
-    let file = script::file_name(report);
-    // The download must be the script that this page describes. It fails safely if a row has changed since.
-    let download = Scope { seen_tso: report.conflicts_through.to_string(), ..scope.clone() };
-    let command = Command::new(console, "undo", scope);
+    let download = seen(report, scope);
+    let file = script::file_name(report, &download);
+    let (write, apply) = (Command::new(console, "undo", &download), Command::new(console, "undo", scope));
     let conflicts: &[&str] = if report.conflict_count > 0 { &["-leave-conflicts"] } else { &[] };
-    // Reparo refuses to undo the whole history of a table in a database.
-    let may_apply = [&scope.txn, &scope.start, &scope.condition].iter().any(|value| !value.trim().is_empty());
     html! {
         h2 { "Run it " span.dim.aside { "This page changes nothing." } }
         div.cards {
@@ -210,11 +213,9 @@ fn ways(console: &Console, report: &UndoReport, scope: &Scope) -> Markup {
             }
             div.card #commands {
                 h3 { "With reparo" }
-                @if !hides_values() { p { "Write the same script:" } (parts::command(format!("{command} > {file}"))) }
-                @if may_apply {
-                    p { "Change the database directly:" }
-                    (parts::command(command.with(conflicts).with(&["-into", "mysql://USER@HOST:4000"])))
-                }
+                @if !hides_values() { p { "Write the same script:" } (parts::command(format!("{write} > {file}"))) }
+                p { "Change the database directly:" }
+                (parts::command(apply.with(conflicts).with(&["-into", "mysql://USER@HOST:4000"])))
             }
         }
     }

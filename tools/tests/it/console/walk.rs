@@ -143,15 +143,15 @@ fn take_the_accident_back(playground: &Playground, browser: &Browser, downloads:
 
 fn explore(playground: &Playground, browser: &Browser) {
     browser.open(&playground.url);
-    let columns =
-        || browser.script("return Number(document.querySelector('.map').dataset.columns)").as_u64().unwrap();
-    let all = columns();
+    let script = "const map = document.querySelector('.map').dataset; return map.end - map.start";
+    let length = || browser.script(script).as_u64().unwrap();
+    let all = length();
     browser.press("+");
-    assert!(columns() < all);
+    assert!(length() < all);
     browser.press("0");
     let accident = "//a[contains(@title, 'branch.accounts') and contains(@title, '000 deleted')]";
     browser.drag(accident, 8);
-    assert!(columns() < all);
+    assert!(length() < all);
     browser.follow(accident);
     browser.sees("2 000");
 
@@ -160,6 +160,11 @@ fn explore(playground: &Playground, browser: &Browser) {
     browser.sees("An undo cannot take this back.");
     let restored = paste(&browser.text(".command code"), &playground.dir);
     assert!(text(&restored.stderr).contains("restored all changes"), "{restored:?}");
+    browser.open(&format!("{}/row?table=bank.accounts&key=1", playground.url));
+    browser.sees("may have deleted this row.");
+    browser.open(&format!("{}/undo?table=branch.accounts", playground.url));
+    browser.sees("Say from when.");
+    assert_eq!(browser.script("return document.querySelector('#download')"), json!(null));
     browser.follow("//nav/a[.='How far back']");
     browser.sees("A restore up to the present is possible.");
 }
@@ -185,6 +190,14 @@ fn choose_transactions_with_conflicts(playground: &Playground, browser: &Browser
     browser.sees("Later changes of these rows are lost.");
     let command = browser.text("#commands code");
     assert!(text(&paste(&command, dir).stderr).contains("no conflicts"), "{command}");
+    let (apply, file) = (browser.text("#commands .command:last-of-type code"), browser.text("#download"));
+    assert!(
+        apply.contains("-seen-tso"),
+        "it must not overwrite changes that the page has not shown: {apply}"
+    );
+    browser.choose("Keep them.");
+    browser.sees("The undo leaves rows as they are");
+    assert!(!browser.text("main").contains(&file));
 
     // One wrong number must not pass in silence.
     let txn = command.split("-txn ").nth(1).unwrap().split(' ').next().unwrap();
@@ -199,7 +212,9 @@ fn masks_hide_values_and_sql(playground: &Playground) {
     let get = |path: &str| console.get(path, &["Host: localhost", &cookie]);
     let row = get("/row?table=branch.accounts&key=1").body;
     assert!(row.contains("Last change: delete") && !row.contains("1000.00"), "{row}");
-    let undo = get("/undo?table=branch.transfers").body;
+    let shown = row.split("reparo").last().unwrap();
+    assert!(shown.contains("-mask"), "the command must hide the values, too: {row}");
+    let undo = get("/undo?table=branch.transfers&where=id+IS+NOT+NULL").body;
     assert!(undo.contains("writes no SQL") && !undo.contains("DELETE FROM"), "{undo}");
     assert_eq!(get("/undo.sql?table=branch.transfers").status, 403);
 }
@@ -234,7 +249,7 @@ fn a_dead_pump_is_a_gap(playground: &Playground, browser: &Browser) {
     browser.open(&format!("{}/window", playground.url));
     browser.sees("a restore up to the present is not possible");
     browser.sees("is not read");
-    browser.open(&format!("{}/undo?table=branch.transfers", playground.url));
+    browser.open(&format!("{}/undo?table=branch.transfers&where=id+IS+NOT+NULL", playground.url));
     browser.sees("No answer.");
     browser.choose("Continue without the missing binlogs");
     browser.sees("Gap. Changes from");
