@@ -17,7 +17,7 @@ pub struct Etcd {
     health_port: u16,
     args: Vec<String>,
     process: Process,
-    _data: TempDir,
+    data: TempDir,
 }
 
 impl Etcd {
@@ -86,7 +86,7 @@ impl Etcd {
             ];
             args.extend_from_slice(more);
             let process = Process::start("etcd", &args).context("etcd must be installed")?;
-            members.push(Etcd { url, port, health_port, args, process, _data: data });
+            members.push(Etcd { url, port, health_port, args, process, data });
         }
         // A member becomes healthy only after the others have started.
         for member in &mut members {
@@ -136,6 +136,16 @@ impl Etcd {
         self.process.kill9();
         self.process = Process::start("etcd", &self.args)?;
         self.wait_for_health()
+    }
+
+    /// Restarts etcd on the same port, without any of its data.
+    ///
+    /// # Errors
+    /// When etcd does not start.
+    pub fn restart_empty(&mut self) -> anyhow::Result<()> {
+        self.process.kill9();
+        std::fs::remove_dir_all(self.data.path().join("etcd"))?;
+        self.restart()
     }
 }
 

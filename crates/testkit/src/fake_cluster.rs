@@ -360,6 +360,11 @@ impl FakeCluster {
         self.state.faults.lock().regions.extend(faults);
     }
 
+    /// Forgets the errors of [`Self::fail_regions`] that are left.
+    pub fn repair_regions(&self) {
+        self.state.faults.lock().regions.clear();
+    }
+
     /// Delays the response to the next call to TiKV.
     pub fn delay_store(&self, delay: Duration) {
         self.state.faults.lock().delays.push_back(delay);
