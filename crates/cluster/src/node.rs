@@ -152,6 +152,12 @@ impl NodeStatus {
         }
     }
 
+    /// The entry without the timestamps, which every heartbeat changes.
+    #[must_use]
+    pub fn without_timestamps(&self) -> Self {
+        NodeStatus { max_commit_ts: 0, update_ts: 0, ..self.clone() }
+    }
+
     /// Stores the owner id (the `owner` of [`LeaseHolder`](crate::LeaseHolder)) in `label`.
     #[must_use]
     pub fn owned_by(self, owner: &str) -> Self {

@@ -7,6 +7,7 @@ mod etcd;
 pub(crate) mod files;
 mod hold;
 mod name_lease;
+mod restore;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -39,6 +40,19 @@ pub struct Listing {
     pub nodes: Vec<NodeStatus>,
     /// The etcd keys or files of unreadable entries, and what is wrong with them.
     pub invalid_entries: Vec<(String, String)>,
+}
+
+impl Listing {
+    /// All nodes.
+    ///
+    /// # Errors
+    /// When an entry is unreadable. The error names its key.
+    pub fn into_all(self) -> Result<Vec<NodeStatus>, Error> {
+        match self.invalid_entries.into_iter().next() {
+            Some((key, why)) => Err(Error::InvalidEntry { key, why }),
+            None => Ok(self.nodes),
+        }
+    }
 }
 
 impl Registry {
@@ -82,11 +96,7 @@ impl Registry {
     /// # Errors
     /// When the registry cannot be reached, or an entry is unreadable. The error names its key.
     pub async fn list_all(&self, kind: NodeKind) -> Result<Vec<NodeStatus>, Error> {
-        let listing = self.listing(kind).await?;
-        match listing.invalid_entries.into_iter().next() {
-            Some((key, why)) => Err(Error::InvalidEntry { key, why }),
-            None => Ok(listing.nodes),
-        }
+        self.listing(kind).await?.into_all()
     }
 
     /// All nodes of a kind, and the unreadable entries.

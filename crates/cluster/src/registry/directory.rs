@@ -70,6 +70,17 @@ impl Directory {
         Ok(previous)
     }
 
+    /// Writes the entry of a node. Returns false if there is one already.
+    pub(super) fn create(&self, kind: NodeKind, status: &NodeStatus) -> Result<bool, Error> {
+        files::create_dir(&self.folder(kind))?;
+        let _lock = files::lock_dir(&self.root)?;
+        let path = self.path(kind, &status.node_id);
+        if path.try_exists().map_err(Error::file(&path, "cannot read"))? {
+            return Ok(false);
+        }
+        files::write_json(&path, status).map(|()| true)
+    }
+
     fn entry_path(&self, name: &str) -> PathBuf {
         self.root.join(format!("{name}.json"))
     }

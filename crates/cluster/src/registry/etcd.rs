@@ -130,6 +130,20 @@ impl Etcd {
         Err(Error::EntryContended { key })
     }
 
+    /// Writes the entry of a node. Returns false if there is one already.
+    pub(super) async fn create(&self, kind: NodeKind, status: &NodeStatus) -> Result<bool, Error> {
+        let key = node_key(kind, &status.node_id);
+        let value = serde_json::to_vec(status).map_err(Error::invalid_entry(&key))?;
+        let txn = Txn::new()
+            .when([Compare::mod_revision(key.as_str(), CompareOp::Equal, 0)])
+            .and_then([TxnOp::put(key.as_str(), value, None)]);
+        let response = self.call("put", |mut client| {
+            let txn = txn.clone();
+            async move { client.txn(txn).await }
+        });
+        Ok(response.await?.succeeded())
+    }
+
     pub(super) async fn read_entry<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, Error> {
         let key = format!("{KEY_PREFIX}/{name}");
         let response = self.read(&key).await?;

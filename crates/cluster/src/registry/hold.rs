@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::Registry;
 use crate::Error;
 
-const ENTRY: &str = "hold";
+pub(super) const ENTRY: &str = "hold";
 
 /// While a hold is active, no pump deletes binlogs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
