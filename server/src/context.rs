@@ -20,6 +20,7 @@ use crate::config::Settings;
 use crate::drain::DrainControl;
 use crate::metrics::Metrics;
 use crate::oracle::TimeSource;
+use crate::registry_copy::RegistryCopy;
 use crate::resolver::OutcomeClient;
 use crate::run_time::RunTime;
 use crate::watermark::WatermarkNotifier;
@@ -38,6 +39,8 @@ pub(crate) struct Context {
     pub(crate) history: History,
     pub(crate) archive: ArchiveControl,
     pub(crate) registry: Registry,
+    /// Read through this what decides whether binlogs are still needed.
+    pub(crate) registry_copy: RegistryCopy,
     pub(crate) time: TimeSource,
     pub(crate) run_time: Mutex<RunTime>,
     /// Asks TiKV for the outcome of transactions. None without PD.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use binlog_cluster::{NodeKind, NodeState, NodeStatus};
+use binlog_cluster::{NodeState, NodeStatus};
 use binlog_types::{CommitTs, Ts};
 use parking_lot::Mutex;
 use serde::Serialize;
@@ -110,7 +110,7 @@ async fn wait_for_drainers(context: &SharedContext) {
     let final_ts = wait_for_transactions(context, &mut reporter).await;
     loop {
         let mut status = DrainStatus { until: final_ts.raw(), ..DrainStatus::default() };
-        match context.registry.list_all(NodeKind::Drainer).await {
+        match context.registry_copy.drainers().await {
             Ok(drainers) => {
                 status.drainers = lagging_drainers(&drainers, final_ts);
                 if status.drainers.is_empty() {

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use binlog_cluster::{NodeKind, NodeState, NodeStatus};
+use binlog_cluster::{NodeState, NodeStatus};
 use binlog_types::{CommitTs, Range, Retention, utc};
 
 use crate::context::SharedContext;
@@ -84,7 +84,7 @@ pub(crate) async fn run(context: SharedContext) {
 }
 
 async fn delete_old_binlogs(context: &SharedContext) {
-    let drainers = match context.registry.list_all(NodeKind::Drainer).await {
+    let drainers = match context.registry_copy.drainers().await {
         Ok(drainers) => drainers,
         Err(error) => {
             tracing::warn!(%error, "cannot read the drainers' checkpoints from the registry; no binlogs are deleted until the next GC");

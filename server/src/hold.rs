@@ -31,7 +31,7 @@ pub(crate) async fn run(context: SharedContext) {
 /// # Errors
 /// When the registry cannot be reached, or the entry is unreadable.
 pub(crate) async fn active_end(context: &SharedContext) -> Result<Option<Ts>, Error> {
-    let hold = context.registry.hold().await?;
+    let hold = context.registry_copy.hold().await?;
     let now = context.store.watermark().ts();
     let end = hold.filter(|hold| hold.is_active(now)).map(|hold| hold.end_ts);
     let end_seconds = end.map_or(0, |end| i64::try_from(end.physical() / 1000).unwrap_or(i64::MAX));

@@ -37,6 +37,7 @@ mod metrics;
 mod oracle;
 mod process;
 mod registrar;
+mod registry_copy;
 mod report;
 mod request_body;
 mod request_dispatcher;

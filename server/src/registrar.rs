@@ -31,6 +31,7 @@ const RIVAL_LIFETIME_MILLIS: u64 = 30_000;
 /// # Errors
 /// When the registry cannot be written.
 pub(crate) async fn register(context: &SharedContext, now: Ts) -> Result<(), Error> {
+    context.registry_copy.refresh().await.map_err(Error::cluster(REGISTER_ACTION))?;
     let is_known_to_drainers = context.node.state() != NodeState::Offline;
     let registration_ts = if is_known_to_drainers { read_registration(context).unwrap_or(now) } else { now };
     write_registration(context, registration_ts).await?;
@@ -92,7 +93,11 @@ pub(crate) async fn heartbeat(context: SharedContext, mut now: Ts) {
         }
         let previous = now;
         now = context.time.now().await.unwrap_or(now);
-        match publish(&context, now).await {
+        let beat = async {
+            context.registry_copy.refresh().await.map_err(Error::cluster(REGISTER_ACTION))?;
+            publish(&context, now).await
+        };
+        match beat.await {
             Ok(None) => {}
             Ok(Some(rival)) => {
                 rivals.report(&context, &rival, Range { after: previous.into(), through: now.into() }).await

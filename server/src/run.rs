@@ -29,6 +29,7 @@ use crate::drain::{self, DrainControl, DrainResult};
 use crate::error::{Error, FIRST_TSO_ACTION, REGISTER_ACTION};
 use crate::metrics::Metrics;
 use crate::oracle::{self, TimeSource};
+use crate::registry_copy::RegistryCopy;
 use crate::resolver::OutcomeClient;
 use crate::run_time::RunTime;
 use crate::serve::Services;
@@ -142,6 +143,8 @@ async fn start_unless_shutdown(config: Config, shutdown: impl Future<Output = ()
     }
     let run_time =
         RunTime::open(&store, clock.monotonic()).map_err(Error::store("read the store's metadata"))?;
+    let registry_copy = RegistryCopy::open(cluster_access.registry.clone(), store.clone())
+        .map_err(Error::store("read the store's metadata"))?;
     let budget = Budget::new(REQUEST_BUDGET_BYTES);
     metrics.register_store(store.clone(), budget.clone()).map_err(metrics_error)?;
     let context = Arc::new(Context {
@@ -149,6 +152,7 @@ async fn start_unless_shutdown(config: Config, shutdown: impl Future<Output = ()
         is_embedded: cluster_access.embedded.is_some(),
         node,
         registry: cluster_access.registry,
+        registry_copy,
         time,
         outcomes: cluster_access.pd.clone().map(OutcomeClient::new),
         run_time: Mutex::new(run_time),
@@ -364,6 +368,7 @@ impl Pump {
         if let Some(cluster) = embedded {
             self.tasks.spawn(oracle::take_over_oracle(context.clone(), cluster));
         }
+        self.tasks.spawn(context.registry_copy.clone().keep_saved(context.stop.clone()));
         self.tasks.spawn(status_log::run(context.clone()));
         self.tasks.spawn(registrar::heartbeat(context.clone(), now));
         self.tasks.spawn(disk_monitor::run(context.clone()));

@@ -67,9 +67,8 @@ async fn an_unreadable_drainer_entry_blocks_gc_and_close() {
     let mut pump = TestPump::start_with(root, settings).await;
     let (first, one) = pump.client.transaction(1, 10).await;
     pump.client.transaction(1, 10).await;
-    add_drainer(&pump.root).await;
     let folder = pump.root.cluster_dir().join("drainers");
-    std::fs::remove_file(folder.join("late.json")).unwrap();
+    std::fs::create_dir_all(&folder).unwrap();
     std::fs::write(folder.join("odd.json"), "no status").unwrap();
     sleep(Duration::from_millis(300)).await;
     assert!(request(&pump.addr, "POST", "/debug/gc/trigger").await.ends_with("trigger gc success\n"));
