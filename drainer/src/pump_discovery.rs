@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_cluster::{NodeKind, NodeState};
+use binlog_cluster::{NodeKind, NodeState, NodeStatus};
 use binlog_pull::Member;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, MissedTickBehavior, interval};
@@ -25,6 +25,7 @@ pub(crate) async fn run(
     let mut ticks = interval(context.settings.detect_interval);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut known_members: Option<Vec<Member>> = None;
+    let mut known_entries = context.reader_state.pump_entries();
     let mut warned_at: Option<Instant> = None;
     loop {
         let reply = tokio::select! {
@@ -32,7 +33,7 @@ pub(crate) async fn run(
             _ = ticks.tick() => None,
             request = requests.recv() => request,
         };
-        let result = update_members(&context, &mut known_members, &new_members).await;
+        let result = update_members(&context, &mut known_entries, &mut known_members, &new_members).await;
         if let Err(why) = &result {
             tracing::warn!(%why, "cannot update the list of pumps from the registry; trying again");
         }
@@ -47,10 +48,13 @@ pub(crate) async fn run(
 
 async fn update_members(
     context: &Context,
+    known_entries: &mut Vec<NodeStatus>,
     known_members: &mut Option<Vec<Member>>,
     new_members: &mpsc::Sender<NewMembers>,
 ) -> Result<(), String> {
-    let listing = context.cluster.registry.listing(NodeKind::Pump).await.map_err(|e| e.to_string())?;
+    // A pump that vanishes from the registry without going offline may have unread binlogs.
+    let listing = context.cluster.registry.listing_with(NodeKind::Pump, known_entries).await;
+    let listing = listing.map_err(|e| e.to_string())?;
     // An invalid entry may belong to a pump with unread binlogs, so fail instead of ignoring the entry.
     if let Some((key, why)) = listing.invalid_entries.first() {
         return Err(format!("the registry entry {key} is invalid: {why}; correct or delete it"));
@@ -61,20 +65,14 @@ async fn update_members(
     for node in &offline {
         context.reader_state.forget_store(&node.node_id);
     }
-    let mut pumps: Vec<Member> = active
-        .into_iter()
-        .map(|node| Member { is_replica: node.captures(), id: node.node_id, host: node.host })
-        .collect();
-    // Keep reading a pump that vanishes from the registry without going offline, as the Go version of TiDB Binlog does.
-    for member in known_members.iter().flatten() {
-        let is_known =
-            pumps.iter().any(|m| m.id == member.id) || offline.iter().any(|node| node.node_id == member.id);
-        if !is_known {
-            tracing::warn!(pump = %member.id, host = member.host, "a pump is no longer in the registry, but did not go offline; the drainer continues to read from it");
-            pumps.push(member.clone());
-        }
-    }
-    pumps.sort_by(|a, b| a.id.cmp(&b.id));
+    context.reader_state.save_pump_entries(&active);
+    let member = |node: &NodeStatus| Member {
+        is_replica: node.captures(),
+        id: node.node_id.clone(),
+        host: node.host.clone(),
+    };
+    let pumps: Vec<Member> = active.iter().map(member).collect();
+    *known_entries = active;
     if known_members.as_ref() == Some(&pumps) {
         return Ok(());
     }

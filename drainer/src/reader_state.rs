@@ -1,11 +1,12 @@
-//! Reads and writes the file `pumps.json` in the drainer's data directory. It contains the last known store
-//! of each pump, the missing binlogs (gaps) that the operator has accepted, and the transactions to skip.
+//! Reads and writes the file `pumps.json` in the drainer's data directory. It contains the last known entry and
+//! store of each pump, the missing binlogs (gaps) that the operator has accepted, and the transactions to skip.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use binlog_cli::replace_file;
+use binlog_cluster::NodeStatus;
 use binlog_pull::{LastSeenStore, ReaderState};
 use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, SourceGap, StoreUuid};
 use parking_lot::Mutex;
@@ -68,6 +69,9 @@ struct FileContent {
     accepted: Vec<SourceGap>,
     #[serde(default)]
     skips: Vec<SkippedCommit>,
+    /// The registry's entries of the pumps that are not offline.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    entries: Vec<NodeStatus>,
 }
 
 impl FileContent {
@@ -181,6 +185,24 @@ impl ReaderStateFile {
             return Ok(());
         }
         self.change(|content| content.skips.push(SkippedCommit { commit_ts, asked_at }))
+    }
+
+    /// The registry's entries that were saved last.
+    pub(crate) fn pump_entries(&self) -> Vec<NodeStatus> {
+        self.content.lock().entries.clone()
+    }
+
+    /// Saves the registry's entries, unless only their timestamps have changed.
+    pub(crate) fn save_pump_entries(&self, entries: &[NodeStatus]) {
+        let saved = self.pump_entries();
+        if saved
+            .iter()
+            .map(NodeStatus::without_timestamps)
+            .ne(entries.iter().map(NodeStatus::without_timestamps))
+            && let Err(error) = self.change(|content| content.entries = entries.to_vec())
+        {
+            tracing::warn!(error, "cannot save the list of pumps; trying again");
+        }
     }
 
     /// Forgets the store of an offline pump. A later pump with the same name may have a different store.
