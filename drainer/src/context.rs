@@ -9,7 +9,8 @@ use binlog_monitor::{Disk, Sample};
 use binlog_pull::{Member, SkippedCommits, StreamStatus};
 use binlog_types::{ClockHandle, CommitTs, Ts};
 use parking_lot::Mutex;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::Cluster;
@@ -43,6 +44,8 @@ pub(crate) struct Context {
     pub(crate) stop: CancellationToken,
     /// Makes the drainer look for pumps in the registry at once.
     pub(crate) discovery_requests: mpsc::Sender<ReplySender>,
+    /// Until then, no pump has binlogs that the stream does not read.
+    pub(crate) members_valid_until: watch::Sender<Instant>,
     /// The commit_ts values to skip: those in `ignore-txn-commit-ts`, and those that operators added at run time.
     pub(crate) skipped_commits: SkippedCommits,
     /// The last saved checkpoint. 0: none yet.
@@ -85,6 +88,7 @@ impl Context {
             clock,
             stop: CancellationToken::new(),
             discovery_requests,
+            members_valid_until: watch::Sender::new(Instant::now()),
             skipped_commits,
             checkpoint: AtomicU64::new(0),
             start_position: AtomicU64::new(0),
@@ -139,6 +143,11 @@ impl Context {
         *since = is_busy.then(|| since.unwrap_or_else(|| self.clock.monotonic()));
     }
 
+    /// Whether the list of pumps is so recent that the stream may advance.
+    pub(crate) fn knows_all_pumps(&self) -> bool {
+        Instant::now() < *self.members_valid_until.borrow()
+    }
+
     /// What the drainer is waiting for, as a text for operators.
     pub(crate) fn waits_for(&self) -> String {
         let busy_for = self.busy_since.lock().map(|since| self.clock.monotonic().saturating_sub(since));
@@ -146,6 +155,7 @@ impl Context {
             return format!("the destination: it has had work for {} s without a pause", time.as_secs());
         }
         match self.stream_status() {
+            Some(_) if !self.knows_all_pumps() => "the registry: the list of pumps cannot be read".to_owned(),
             Some(status) => status.waits_for(),
             None => self.startup_wait.lock().clone(),
         }

@@ -1,6 +1,9 @@
 //! Reads events from the pumps, while the sink still applies earlier ones to the destination.
 
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use binlog_catalog::Start;
@@ -103,7 +106,22 @@ async fn fetch(
                     slot.send(batch);
                 }
             }
-            batch = stream.next(), if ready_batch.is_none() => ready_batch = Some(batch?),
+            batch = next_batch(context, &mut stream), if ready_batch.is_none() => ready_batch = Some(batch?),
+        }
+    }
+}
+
+/// Returns the next batch. Waits while the list of pumps is too old: the stream would pass the binlogs of a new pump.
+async fn next_batch(context: &Context, stream: &mut EventStream) -> Result<EventBatch, binlog_pull::Error> {
+    let mut renewals = context.members_valid_until.subscribe();
+    let mut next = pin!(stream.next());
+    loop {
+        // Check at each poll. A timer would be too late in a process that was suspended.
+        let batch =
+            poll_fn(|cx| if context.knows_all_pumps() { next.as_mut().poll(cx) } else { Poll::Pending });
+        tokio::select! {
+            batch = batch => return batch,
+            _ = renewals.changed() => {}
         }
     }
 }

@@ -63,7 +63,7 @@ const SOURCE: Group = Group::new(
             "STORE,…",
             "Read a pump although it has another store than before. Copy PUMP:UUID from the error message.",
         ),
-        Flag::integer("detect-interval", "SECONDS", "How often to look for new pumps in the registry.")
+        Flag::integer("detect-interval", "SECONDS", "How often to look for new pumps in the registry. More than 5 counts as 5.")
             .default("5"),
         Flag::text("compressor", "gzip", "Ask pumps of TiDB Binlog's Go version to compress what they send."),
         Flag::text(

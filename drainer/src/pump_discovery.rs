@@ -15,6 +15,10 @@ const UNREACHABLE_AFTER: Duration = Duration::from_secs(10);
 /// How often the warning about an unreachable pump is repeated.
 const WARN_INTERVAL: Duration = Duration::from_secs(30);
 
+/// How long the drainer reads on after it has asked for the list of pumps. A new pump that cannot notify this drainer
+/// waits 12 seconds before it takes binlogs. So the stream passes none of them.
+const MEMBERS_VALID_FOR: Duration = Duration::from_secs(10);
+
 /// Runs until the drainer stops. Sends every new list of pumps to the fetching task, and waits until that
 /// task uses it.
 pub(crate) async fn run(
@@ -22,7 +26,7 @@ pub(crate) async fn run(
     mut requests: mpsc::Receiver<ReplySender>,
     new_members: mpsc::Sender<NewMembers>,
 ) {
-    let mut ticks = interval(context.settings.detect_interval);
+    let mut ticks = interval(context.settings.detect_interval.min(MEMBERS_VALID_FOR / 2));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut known_members: Option<Vec<Member>> = None;
     let mut known_entries = context.reader_state.pump_entries();
@@ -33,9 +37,16 @@ pub(crate) async fn run(
             _ = ticks.tick() => None,
             request = requests.recv() => request,
         };
+        let asked_at = Instant::now();
         let result = update_members(&context, &mut known_entries, &mut known_members, &new_members).await;
-        if let Err(why) = &result {
-            tracing::warn!(%why, "cannot update the list of pumps from the registry; trying again");
+        match &result {
+            Ok(()) => context.members_valid_until.send_modify(|until| *until = asked_at + MEMBERS_VALID_FOR),
+            Err(why) if context.knows_all_pumps() => {
+                tracing::warn!(%why, "cannot update the list of pumps from the registry; trying again")
+            }
+            Err(why) => {
+                tracing::warn!(%why, "cannot update the list of pumps from the registry; replication waits, because there may be a new pump")
+            }
         }
         if let Some(reply) = reply {
             // The sender of the request may have given up.

@@ -19,7 +19,7 @@ use crate::{serve, takeover};
 const NOTIFY_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_NOTIFY_ATTEMPTS: u32 = 3;
 /// Drainers read the registry at least this often. After this time, even a drainer that missed the notification has
-/// discovered this pump.
+/// discovered this pump, or waits for the registry.
 const DRAINERS_POLL_INTERVAL: Duration = Duration::from_secs(12);
 /// How long another pump is assumed to be running after it has overwritten this pump's registry entry.
 const RIVAL_LIFETIME_MILLIS: u64 = 30_000;
