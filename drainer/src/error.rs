@@ -42,14 +42,6 @@ pub enum Error {
         /// Why it failed.
         source: binlog_cluster::Error,
     },
-    /// The drainer cannot write to the registry any more.
-    #[error("cannot write to the registry (failed attempts: {failures}): {source}")]
-    RegistryUnavailable {
-        /// The number of failures in a row.
-        failures: u32,
-        /// The last failure.
-        source: binlog_cluster::Error,
-    },
     /// The name lease expired while the registry was unreachable, and another process has taken this drainer's name.
     #[error("another process has taken this drainer's name, and may write to the same destination: {0}")]
     NameTaken(binlog_cluster::Error),
@@ -110,7 +102,6 @@ impl Error {
             | Error::NotRecovered(_)
             | Error::Metrics(_) => 1,
             Error::Listen { .. }
-            | Error::RegistryUnavailable { .. }
             | Error::NameTaken(_)
             | Error::ApplyFailed { .. }
             | Error::StreamFailed(_)

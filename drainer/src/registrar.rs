@@ -14,8 +14,6 @@ use crate::context::Context;
 use crate::settings::Settings;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
-/// The drainer stops after this many consecutive failures, because pumps no longer learn which binlogs it needs.
-const MAX_FAILURES: u32 = 20;
 
 /// Creates this drainer's node, but does not register it.
 pub(crate) fn node(id: NodeId, settings: &Settings, cluster: &Cluster, clock: &ClockHandle) -> RunningNode {
@@ -58,19 +56,12 @@ pub(crate) async fn publish(context: &Context) -> Result<(), binlog_cluster::Err
     context.node.publish(context.position(), context.approximate_now()).await.map(|_| ())
 }
 
-/// Publishes the entry every second until the drainer stops.
+/// Publishes the entry every second until the drainer stops. An outage of the registry is no reason to stop: pumps keep
+/// all binlogs after the last position that they have seen.
 pub(crate) async fn heartbeat(context: Arc<Context>) -> Result<(), Error> {
-    let mut failures = 0;
     while context.stop.run_until_cancelled(tokio::time::sleep(HEARTBEAT_INTERVAL)).await.is_some() {
-        match publish(&context).await {
-            Ok(()) => failures = 0,
-            Err(source) => {
-                failures += 1;
-                tracing::warn!(failures, error = %source, "cannot update this drainer's entry in the registry; the drainer stops after {MAX_FAILURES} failures in a row");
-                if failures >= MAX_FAILURES {
-                    return Err(Error::RegistryUnavailable { failures, source });
-                }
-            }
+        if let Err(error) = publish(&context).await {
+            tracing::warn!(%error, "cannot update this drainer's entry in the registry; trying again");
         }
     }
     Ok(())

@@ -385,8 +385,7 @@ async fn open_sink(context: &Context) -> Result<OpenSink, Error> {
     let relay = open_relay(context, checkpoint).await?;
     // Register before looking for pumps. Then a pump that starts in between finds this drainer and notifies
     // it.
-    let registered = registrar::publish(context).await;
-    registered.map_err(|source| Error::RegistryUnavailable { failures: 1, source })?;
+    registrar::publish(context).await.map_err(Error::cluster("write to the registry"))?;
     Ok(OpenSink { sink, checkpoint, relay })
 }
 
