@@ -186,6 +186,14 @@ impl Context {
         self.clock.monotonic().saturating_sub(*self.last_applied_at.lock()) > self.settings.synced_after
     }
 
+    /// PD's time. An embedded cluster has the time of this machine, and may have no running pump to ask.
+    pub(crate) async fn cluster_now(&self) -> Result<Ts, binlog_cluster::Error> {
+        match self.settings.cluster_dir {
+            Some(_) => Ok(self.approximate_now()),
+            None => self.cluster.oracle.now().await,
+        }
+    }
+
     /// This machine's time as a timestamp. It is not exact: use it only for messages and the registry.
     pub(crate) fn approximate_now(&self) -> Ts {
         Ts::compose(self.clock.unix_millis(), 0)

@@ -34,13 +34,7 @@ pub(crate) fn node(id: NodeId, settings: &Settings, cluster: &Cluster, clock: &C
 /// # Errors
 /// When another process has the name, or the registry cannot be reached.
 pub(crate) async fn claim_name(context: &Context) -> Result<NameLease, binlog_cluster::Error> {
-    // `now` is only used to detect a running drainer of the Go version. The Go version cannot run without PD, so an
-    // embedded cluster needs no exact time.
-    let now = match context.settings.cluster_dir {
-        Some(_) => context.approximate_now(),
-        None => context.cluster.oracle.now().await?,
-    };
-    context.node.claim_name(HEARTBEAT_INTERVAL, now).await
+    context.node.claim_name(HEARTBEAT_INTERVAL, context.cluster_now().await?).await
 }
 
 /// Holds the name until `release` is cancelled. The drainer must not write to the destination after that.

@@ -399,7 +399,7 @@ async fn open_relay(
         compares_bytes: context.cluster.compares_bytes,
         checkpoint,
         initial_commit_ts: context.settings.initial_commit_ts,
-        now: context.approximate_now().into(),
+        now: context.cluster_now().await.map_err(Error::cluster("get a timestamp"))?.into(),
     };
     Ok(Some(run_blocking(move || relay::Writer::open(options, start)).await?.into()))
 }
