@@ -27,13 +27,18 @@ pub(crate) async fn run(context: SharedContext) {
 /// Returns the end of the hold. None if no hold is active.
 ///
 /// The watermark serves as the current time. It follows the cluster's oracle and is never ahead of it, so no hold ends too early.
+/// As for the age of binlogs, a jump of the oracle's time and the pump's downtime do not count.
 ///
 /// # Errors
 /// When the registry cannot be reached, or the entry is unreadable.
 pub(crate) async fn active_end(context: &SharedContext) -> Result<Option<Ts>, Error> {
     let hold = context.registry_copy.hold().await?;
     let now = context.store.watermark().ts();
-    let end = hold.filter(|hold| hold.is_active(now)).map(|hold| hold.end_ts);
+    let end = hold.map(|hold| match hold.start_ts {
+        Some(start) => context.run_time.lock().postpone(start, hold.end_ts),
+        None => hold.end_ts,
+    });
+    let end = end.filter(|end| now < *end);
     let end_seconds = end.map_or(0, |end| i64::try_from(end.physical() / 1000).unwrap_or(i64::MAX));
     let gauge = &context.metrics.hold_end;
     if gauge.get() != end_seconds {

@@ -67,6 +67,18 @@ impl RunTime {
         CommitTs::from(position.minus_millis(remaining))
     }
 
+    /// Makes `end` later by the intervals that were skipped between `start` and it.
+    pub(crate) fn postpone(&self, start: Ts, mut end: Ts) -> Ts {
+        for skipped in &self.skipped {
+            let after = skipped.after.ts().max(start);
+            let millis = skipped.through.ts().physical().saturating_sub(after.physical());
+            if after < end && millis > 0 {
+                end = Ts::compose(end.physical().saturating_add(millis), 0);
+            }
+        }
+        end
+    }
+
     fn encode_skipped(&self) -> Vec<u8> {
         let ends = self.skipped.iter().flat_map(|range| [range.after, range.through]);
         ends.flat_map(|end| end.raw().to_be_bytes()).collect()
@@ -120,6 +132,18 @@ mod tests {
 
     fn hours(hours: u64) -> Duration {
         Duration::from_millis(hours * HOUR)
+    }
+
+    #[test]
+    fn only_jumps_inside_a_period_postpone_its_end() {
+        let mut run_time = RunTime::default();
+        // The time jumps from 110 to 200, and from 210 to 300.
+        for (oracle, monotonic) in [(100, 0), (200, 10), (300, 20)] {
+            run_time.record(at(oracle), hours(monotonic));
+        }
+        let end = |start, end| run_time.postpone(at(start), at(end)).physical() / HOUR;
+        assert_eq!([end(100, 105), end(100, 115), end(100, 125)], [105, 205, 305]);
+        assert_eq!([end(150, 155), end(201, 205), end(301, 305)], [205, 205, 305]);
     }
 
     #[test]

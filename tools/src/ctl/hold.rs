@@ -81,7 +81,8 @@ pub(super) async fn hold(
     let now = now.unwrap_or_else(|| Ts::compose(clock.unix_millis(), 0));
     let length_millis = u64::try_from(length.as_millis()).unwrap_or(u64::MAX);
     let requested_end = Ts::compose(now.physical().saturating_add(length_millis), 0);
-    let requested = Hold { paused_drainers, ..Hold::new(&operator_name(), requested_end) };
+    let requested =
+        Hold { paused_drainers, start_ts: Some(now), ..Hold::new(&operator_name(), requested_end) };
     let hold = match registry.extend_hold(requested.clone()).await {
         Ok(hold) => {
             let reason =

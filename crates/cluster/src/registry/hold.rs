@@ -19,6 +19,9 @@ pub(super) const ENTRY: &str = "hold";
 pub struct Hold {
     /// When the hold ends, in the time of the cluster's oracle.
     pub end_ts: Ts,
+    /// When the hold began. With it, a pump keeps the hold's length if the oracle's time jumps.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start_ts: Option<Ts>,
     /// The drainers that were paused for the hold. An operator must restart them.
     #[serde(default)]
     pub paused_drainers: Vec<NodeId>,
@@ -35,11 +38,14 @@ impl Hold {
 
     /// Creates a hold with a single holder.
     pub fn new(holder: &str, end_ts: Ts) -> Self {
-        Hold { end_ts, paused_drainers: Vec::new(), holders: BTreeMap::from([(holder.to_owned(), end_ts)]) }
+        Hold { end_ts, holders: BTreeMap::from([(holder.to_owned(), end_ts)]), ..Hold::default() }
     }
 
     /// Merges `other` into this hold: keeps the later end time, and the holders and paused drainers of both.
     pub(super) fn extend_by(&mut self, other: Hold) {
+        if self.start_ts.is_some_and(|start| other.is_active(start)) {
+            self.start_ts = self.start_ts.into_iter().chain(other.start_ts).min();
+        }
         self.end_ts = self.end_ts.max(other.end_ts);
         self.paused_drainers.extend(other.paused_drainers);
         self.paused_drainers.sort();
@@ -54,6 +60,7 @@ impl Hold {
     pub(super) fn release(&mut self, holder: Option<&str>, now: Ts) {
         self.holders.retain(|name, end| holder.is_some_and(|holder| holder != name) && now < *end);
         self.end_ts = self.holders.values().copied().max().unwrap_or_default();
+        self.start_ts = self.start_ts.filter(|_| !self.holders.is_empty());
     }
 }
 
