@@ -142,7 +142,12 @@ pub(super) async fn release(
     clock: &ClockHandle,
 ) -> anyhow::Result<Report> {
     let mut report = Report::default();
-    let (now, name) = (Ts::compose(clock.unix_millis(), 0), operator_name());
+    // The release also removes the holds that are over. If this machine's clock is wrong, those could be the holds of others.
+    let now = match config.cluster_dir.is_empty() {
+        true => pd_time(config).await.context("the hold stays until its end")?,
+        false => Ts::compose(clock.unix_millis(), 0),
+    };
+    let name = operator_name();
     let earlier = match registry.hold().await {
         Ok(hold) => hold.unwrap_or_default(),
         // The release overwrites the invalid entry.
@@ -193,6 +198,10 @@ async fn connect(config: &Config) -> anyhow::Result<(Oracle, Option<PdClient>)> 
     }
     let pd = PdClient::connect(&config.urls().map_err(anyhow::Error::msg)?, &config.tls).await?;
     Ok((pd.oracle(), Some(pd)))
+}
+
+async fn pd_time(config: &Config) -> anyhow::Result<Ts> {
+    Ok(connect(config).await?.0.now().await?)
 }
 
 /// Shortens TiKV's service safe point to the end of `hold`. If the hold has ended, removes it and returns true.
