@@ -102,11 +102,13 @@ async fn delete_old_binlogs(context: &SharedContext) {
             return;
         }
     }
+    // Read the watermark first. A jump that it has passed is then in `run_time`.
+    let watermark = context.store.watermark();
     let run_time = context.run_time.lock().clone();
     let (retention, retention_limit) = (context.settings.retention, context.settings.retention_limit);
-    let mut plan = make_plan(context.store.watermark(), &run_time, retention, retention_limit, &drainers);
+    let mut plan = make_plan(watermark, &run_time, retention, retention_limit, &drainers);
     if let Some(archive) = &context.settings.archive {
-        let expired = archive.retention.map(|age| run_time.position_at_age(context.store.watermark(), age));
+        let expired = archive.retention.map(|age| run_time.position_at_age(watermark, age));
         *context.archive.expires_through.lock() = expired.unwrap_or_default();
         plan.wait_for_archive(
             context.history.archived_range().unwrap_or_default(),
