@@ -10,7 +10,7 @@ use binlog_bucket::{Bucket, BucketUrl};
 use binlog_catalog::Event;
 use binlog_types::{ClockHandle, CommitTs};
 
-use crate::uploader::Uploader;
+use crate::uploader::{OldObjects, Uploader};
 use crate::{Error, Writer, WriterOptions, spool};
 
 /// With this many closed files on the disk, the caller should append no more.
@@ -143,10 +143,16 @@ impl BucketWriter {
         Ok(())
     }
 
-    /// Starts to delete the oldest objects, as long as they are at least `retention` old. Keeps the newest one.
-    pub fn delete_old_files(&self, retention: Duration) {
+    /// Starts to delete the oldest objects, as long as they are at least `retention` old. Keeps the newest one, and
+    /// those from the number `keep_from` on.
+    pub fn delete_old_files(&self, retention: Duration, keep_from: u64) {
         let limit = Duration::from_millis(self.clock.unix_millis()).saturating_sub(retention);
-        self.uploader.delete_through(limit.as_millis() as u64);
+        self.uploader.delete(OldObjects { through_millis: limit.as_millis() as u64, keep_from });
+    }
+
+    /// The number of the first file that is not in the bucket yet.
+    pub fn index(&self) -> u64 {
+        self.writer.index().saturating_sub(self.uploader.waiting() as u64)
     }
 
     /// Stops uploading, and releases the lock.

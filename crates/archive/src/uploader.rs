@@ -17,6 +17,15 @@ use crate::{Error, FileInfo};
 const FIRST_PAUSE: Duration = Duration::from_millis(200);
 const MAX_PAUSE: Duration = Duration::from_secs(10);
 
+/// Selects the oldest objects for deletion. The newest object always stays.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct OldObjects {
+    /// Those that were written at or before this time, in milliseconds since 1970.
+    pub(crate) through_millis: u64,
+    /// Only those with a lower number.
+    pub(crate) keep_from: u64,
+}
+
 /// The handle of the thread. Dropping it stops the thread after its current request, and does not wait.
 #[derive(Debug)]
 pub(crate) struct Uploader {
@@ -34,8 +43,7 @@ struct Shared {
 struct State {
     /// The files that are not in the bucket yet, oldest first.
     files: VecDeque<FileInfo>,
-    /// Delete the objects that were written at or before this time, in milliseconds since 1970.
-    delete_through: Option<u64>,
+    to_delete: Option<OldObjects>,
     /// The last attempt has failed.
     is_failing: bool,
     must_stop: bool,
@@ -75,9 +83,9 @@ impl Uploader {
         self.shared.change(|state| state.files.push_back(file));
     }
 
-    /// Deletes the oldest objects, as long as they were written at or before `unix_millis`. Keeps the newest one.
-    pub(crate) fn delete_through(&self, unix_millis: u64) {
-        self.shared.change(|state| state.delete_through = Some(unix_millis));
+    /// Starts to delete objects.
+    pub(crate) fn delete(&self, old: OldObjects) {
+        self.shared.change(|state| state.to_delete = Some(old));
     }
 
     /// How many files are not in the bucket yet.
@@ -123,19 +131,18 @@ impl Worker {
     fn run(&self) -> Result<(), Error> {
         loop {
             let mut state = self.shared.state.lock();
-            let is_idle = |state: &mut State| {
-                !state.must_stop && state.files.is_empty() && state.delete_through.is_none()
-            };
+            let is_idle =
+                |state: &mut State| !state.must_stop && state.files.is_empty() && state.to_delete.is_none();
             self.shared.changed.wait_while(&mut state, is_idle);
             if state.must_stop {
                 return Ok(());
             }
-            let (file, delete_through) = (state.files.front().cloned(), state.delete_through.take());
+            let (file, to_delete) = (state.files.front().cloned(), state.to_delete.take());
             drop(state);
             if let Some(file) = file {
                 self.upload(&file)?;
             }
-            if let Some(Err(error)) = delete_through.map(|unix_millis| self.delete_through(unix_millis)) {
+            if let Some(Err(error)) = to_delete.map(|old| self.delete(old)) {
                 tracing::warn!(%error, "cannot delete old binlog files; trying again in an hour");
             }
         }
@@ -167,11 +174,13 @@ impl Worker {
         Ok(())
     }
 
-    fn delete_through(&self, unix_millis: u64) -> Result<(), Error> {
+    fn delete(&self, OldObjects { through_millis, keep_from }: OldObjects) -> Result<(), Error> {
         let mut objects = list_objects(&self.bucket)?;
         // The next start needs the number and the last record of the newest object.
         objects.pop();
-        let old = objects.iter().take_while(|(_, object)| object.modified_millis <= unix_millis);
+        let old = objects
+            .iter()
+            .take_while(|(name, object)| name.index < keep_from && object.modified_millis <= through_millis);
         for (name, _) in old.take_while(|_| !self.must_stop()) {
             self.lock.check()?;
             self.bucket.delete(&name.text)?;

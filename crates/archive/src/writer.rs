@@ -148,14 +148,16 @@ impl Writer {
         self.file.sync().map_err(Error::writing(&self.path))
     }
 
-    /// Deletes the oldest files, as long as their last write is at least `retention` ago. Keeps the current file.
+    /// Deletes the oldest files, as long as their last write is at least `retention` ago. Keeps the current file,
+    /// and those from the number `keep_from` on.
     ///
     /// # Errors
     /// When a file cannot be deleted.
-    pub fn delete_old_files(&self, retention: Duration) -> Result<(), Error> {
+    pub fn delete_old_files(&self, retention: Duration, keep_from: u64) -> Result<(), Error> {
         let limit =
             UNIX_EPOCH + Duration::from_millis(self.options.clock.unix_millis()).saturating_sub(retention);
-        for file in list_files(&self.options.dir)?.iter().take_while(|file| file.name.index < self.index) {
+        let keep_from = keep_from.min(self.index);
+        for file in list_files(&self.options.dir)?.iter().take_while(|file| file.name.index < keep_from) {
             let modified = fs::metadata(&file.path).and_then(|metadata| metadata.modified());
             if modified.map_err(Error::writing(&file.path))? > limit {
                 break;
@@ -236,6 +238,11 @@ impl Writer {
         let (index, path) = new_path(&self.options, self.index + 1);
         self.file = open_file(&self.options.dir, &path)?;
         Ok((mem::replace(&mut self.index, index), mem::replace(&mut self.path, path)))
+    }
+
+    /// The number of the current file.
+    pub fn index(&self) -> u64 {
+        self.index
     }
 
     /// The current file.

@@ -74,10 +74,18 @@ impl FileWriter {
         }
     }
 
-    pub(crate) fn delete_old_files(&self, retention: Duration) -> Result<(), Error> {
+    /// The files with lower numbers are complete and durable.
+    pub(crate) fn index(&self) -> u64 {
         match self {
-            FileWriter::Directory(writer) => writer.delete_old_files(retention)?,
-            FileWriter::Bucket { writer, .. } => writer.delete_old_files(retention),
+            FileWriter::Directory(writer) => writer.index(),
+            FileWriter::Bucket { writer, .. } => writer.index(),
+        }
+    }
+
+    pub(crate) fn delete_old_files(&self, retention: Duration, keep_from: u64) -> Result<(), Error> {
+        match self {
+            FileWriter::Directory(writer) => writer.delete_old_files(retention, keep_from)?,
+            FileWriter::Bucket { writer, .. } => writer.delete_old_files(retention, keep_from),
         }
         Ok(())
     }

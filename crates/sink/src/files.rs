@@ -11,6 +11,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 
 use crate::checkpoint::FileCheckpoint;
+use crate::file_ages::{self, FileAges};
 use crate::file_writer::FileWriter;
 use crate::{Checkpoint, Error};
 
@@ -40,6 +41,8 @@ pub(crate) struct FileSink {
     pub(crate) checkpoint: Option<Checkpoint>,
     pub(crate) last_ticket: u64,
     check_retention_at: Instant,
+    /// None without a retention.
+    ages: Option<FileAges>,
 }
 
 impl FileSink {
@@ -52,7 +55,17 @@ impl FileSink {
             let writer = FileWriter::open(options, destination.upload.clone(), saved_through)?;
             let checkpoint = saved.or_else(|| writer.last_existing().map(checkpoint_without_savepoint));
             let check_retention_at = Instant::now();
-            Ok(FileSink { writer: Some(writer), destination, checkpoint, last_ticket: 0, check_retention_at })
+            let ages_path = destination.savepoint.with_file_name(file_ages::FILE_NAME);
+            let ages =
+                destination.retention.map(|retention| FileAges::open(ages_path, retention, writer.index()));
+            Ok(FileSink {
+                writer: Some(writer),
+                destination,
+                checkpoint,
+                last_ticket: 0,
+                check_retention_at,
+                ages,
+            })
         };
         spawn_blocking(open).await.unwrap_or(Err(Error::FileWriterFailed))
     }
@@ -73,17 +86,24 @@ impl FileSink {
         if retention.is_some() {
             self.check_retention_at = Instant::now() + RETENTION_CHECK_INTERVAL;
         }
+        let mut ages = self.ages.take();
         let save = move |writer: &mut FileWriter| {
             let durable = writer.sync(checkpoint)?;
             if let Some(checkpoint) = &durable {
                 savepoint.save(checkpoint)?;
             }
-            if let Some(Err(error)) = retention.map(|retention| writer.delete_old_files(retention)) {
-                tracing::warn!(%error, "cannot delete old binlog files; trying again in an hour");
+            if let Some(ages) = &mut ages {
+                ages.advance(Instant::now(), writer.index());
+                if let Some(Err(error)) =
+                    retention.map(|retention| writer.delete_old_files(retention, ages.keep_from()))
+                {
+                    tracing::warn!(%error, "cannot delete old binlog files; trying again in an hour");
+                }
             }
-            Ok(durable)
+            Ok((durable, ages))
         };
-        self.checkpoint = self.with_writer(save).await?.or(self.checkpoint);
+        let (durable, ages) = self.with_writer(save).await?;
+        (self.checkpoint, self.ages) = (durable.or(self.checkpoint), ages);
         Ok(())
     }
 

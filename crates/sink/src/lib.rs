@@ -24,6 +24,7 @@ mod ddl;
 mod dml;
 mod error;
 mod error_class;
+mod file_ages;
 mod file_writer;
 mod files;
 mod mysql;

@@ -190,7 +190,7 @@ fn retention_deletes_old_objects_but_not_the_newest() {
     let (setup, day) = (Setup::new(), Duration::from_secs(86_400));
     write(setup.open(), 1..=3);
     let mut writer = setup.open();
-    writer.delete_old_files(day);
+    writer.delete_old_files(day, u64::MAX);
     // The uploader works in order: after the second upload, it has looked for old objects.
     for ts in 4..=5 {
         writer.append(&text(ts, 0, OBJECT_BYTES)).unwrap();
@@ -198,8 +198,14 @@ fn retention_deletes_old_objects_but_not_the_newest() {
     }
     assert_eq!(setup.commits(), [1, 2, 3, 4, 5]);
     setup.clock.advance(2 * day);
-    writer.delete_old_files(day);
+    writer.delete_old_files(day, writer.index() - 3);
+    for ts in 6..=7 {
+        writer.append(&text(ts, 0, OBJECT_BYTES)).unwrap();
+        wait_for_uploads(&mut writer);
+    }
+    assert_eq!(setup.commits(), [3, 4, 5, 6, 7]);
+    writer.delete_old_files(day, u64::MAX);
     assert!(wait_until(LIMIT, || setup.names().len() == 1));
     writer.close().unwrap();
-    assert_eq!(setup.commits(), [5]);
+    assert_eq!(setup.commits(), [7]);
 }

@@ -190,10 +190,12 @@ fn old_files_are_deleted_but_never_the_current_one() {
         Writer::open(WriterOptions { clock: clock.clone(), ..options(dir.path(), 1) }, None).unwrap();
     [10, 20].into_iter().for_each(|commit_ts| writer.append(&text(commit_ts, 1, 1)).unwrap());
     writer.sync(CommitTs::MAX).unwrap();
-    writer.delete_old_files(day).unwrap();
+    writer.delete_old_files(day, u64::MAX).unwrap();
     assert_eq!(paths(dir.path()).len(), 3);
     clock.advance(2 * day);
-    writer.delete_old_files(day).unwrap();
+    writer.delete_old_files(day, 1).unwrap();
+    assert_eq!(paths(dir.path()).len(), 2);
+    writer.delete_old_files(day, u64::MAX).unwrap();
     let [current] = paths(dir.path()).try_into().unwrap();
     assert!(current.file_name().unwrap().to_string_lossy().starts_with("binlog-0000000000000002-20"));
 }
