@@ -11,6 +11,7 @@ mod captures;
 mod change_feed;
 mod change_feed_safety;
 mod chaos;
+mod cluster_faults;
 mod common_flags;
 mod crashes;
 mod equal_commit_ts;
