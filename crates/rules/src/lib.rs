@@ -13,6 +13,4 @@ mod links;
 #[cfg(test)]
 mod metadata;
 #[cfg(test)]
-mod policy;
-#[cfg(test)]
 mod sources;

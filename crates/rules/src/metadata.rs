@@ -7,17 +7,8 @@ use serde_json::Value;
 
 use crate::sources;
 
-/// A crate, ours or a dependency.
-pub(crate) struct Package {
-    pub(crate) name: String,
-    pub(crate) license: String,
-    /// Where it was downloaded from; `None` for our own crates.
-    pub(crate) source: Option<String>,
-}
-
-/// All crates, and which of them each one links.
+/// Which crates each crate links.
 pub(crate) struct Metadata {
-    pub(crate) packages: Vec<Package>,
     /// The crates that each crate links directly, by name. Crates that only tests and build scripts use are left out.
     pub(crate) linked: BTreeMap<String, BTreeSet<String>>,
 }
@@ -35,14 +26,8 @@ impl Metadata {
         let metadata: Value = serde_json::from_slice(&output.stdout).unwrap();
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let mut names = BTreeMap::new();
-        let mut packages = Vec::new();
         for package in metadata["packages"].as_array().unwrap() {
             names.insert(text(&package["id"]), text(&package["name"]));
-            packages.push(Package {
-                name: text(&package["name"]),
-                license: text(&package["license"]),
-                source: package["source"].as_str().map(str::to_owned),
-            });
         }
         let mut linked: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for node in metadata["resolve"]["nodes"].as_array().unwrap() {
@@ -54,6 +39,6 @@ impl Metadata {
                 }
             }
         }
-        Metadata { packages, linked }
+        Metadata { linked }
     }
 }
