@@ -115,6 +115,10 @@ pub(crate) fn unpack(value: &[u8]) -> Result<Cow<'_, [u8]>, FormatError> {
     let body = match codec {
         UNCOMPRESSED => Cow::Borrowed(r.0),
         ZSTD if length <= MAX_BODY_LEN => {
+            // Compare the two lengths before allocating one.
+            if !matches!(zstd_safe::get_frame_content_size(r.0), Ok(Some(size)) if size == length as u64) {
+                return Err(FormatError::Corrupt("its length is not the one in its header"));
+            }
             let mut out = vec![0; length];
             let written = zstd_safe::decompress(&mut out[..], r.0)
                 .map_err(|_| FormatError::Corrupt("it cannot be decompressed"))?;
