@@ -25,6 +25,8 @@ mod event_filter;
 mod event_rules;
 mod fetch;
 mod flags;
+#[cfg(test)]
+mod fuzz;
 mod http;
 mod kafka;
 mod metrics;

@@ -27,6 +27,8 @@ mod drain;
 mod error;
 mod flags;
 mod free_space;
+#[cfg(test)]
+mod fuzz;
 mod gc;
 mod grpc;
 mod hold;

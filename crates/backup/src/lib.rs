@@ -14,6 +14,8 @@ mod csv_rows;
 mod error;
 mod file_name;
 mod files;
+#[cfg(test)]
+mod fuzz;
 mod literal;
 mod position;
 mod schema_file;

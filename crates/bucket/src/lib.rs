@@ -20,6 +20,8 @@ mod download;
 #[cfg(feature = "s3")]
 mod environment;
 mod error;
+#[cfg(test)]
+mod fuzz;
 mod location;
 mod lock;
 mod object;

@@ -19,6 +19,8 @@ mod cache;
 mod catalog;
 mod cleanup;
 mod error;
+#[cfg(test)]
+mod fuzz;
 mod history;
 mod manifest;
 mod names;

@@ -16,6 +16,8 @@ mod directory;
 mod duplicates;
 mod error;
 mod format;
+#[cfg(test)]
+mod fuzz;
 mod indexer;
 mod key_filter;
 mod key_hash;

@@ -21,6 +21,7 @@ use tempfile::tempdir;
 use super::coverage::Coverage;
 use super::recovery::open_reader;
 use super::{Reader, Ready, RelayError, Start, Writer};
+use crate::fuzz::drive;
 
 const NOW: u64 = 1000;
 const ONE_FILE: u64 = u64::MAX;
@@ -271,4 +272,30 @@ fn the_log_of_a_killed_drainer_is_kept_when_it_is_replaced() {
     try_open(dir.path(), ONE_FILE, checkpoint(5, false), 1).unwrap();
     let (reader, _) = open_reader(&dir.path().join(format!("replaced-{NOW}")), None, ts(5)).unwrap();
     assert_eq!(read_all(reader), [txn(10)]);
+}
+
+/// The fuzz target: recovers from a log whose file or whose coverage has these bytes.
+fn relay_log(data: &[u8]) {
+    drive::with_file("binlog-0000000000000000-20190101010101", data, |dir| {
+        if data.starts_with(b"{") {
+            fs::write(dir.join(super::coverage::FILE_NAME), data).unwrap();
+        }
+        if let Ok((mut reader, ..)) =
+            Coverage::load(dir).and_then(|coverage| open_reader(dir, coverage, ts(5)))
+        {
+            while reader.next_events().is_ok_and(|events| !events.is_empty()) {}
+        }
+    });
+}
+
+#[test]
+fn no_relay_log_makes_the_recovery_panic() {
+    let dir = tempdir().unwrap();
+    write(
+        &mut open(dir.path(), ONE_FILE),
+        &[txn(10), ddl(20, true), chunk(20, 0, Some(1)), chunk(20, 1, None)],
+        20,
+    );
+    let files = [paths(dir.path()).remove(0), dir.path().join(super::coverage::FILE_NAME)];
+    drive::drive(&[("relay_log", relay_log)], &files.map(|path| fs::read(path).unwrap()));
 }

@@ -10,6 +10,8 @@
 //!
 //! The registry shows which pump used the name last: our entries contain the uuid of the store, and the original's entries contain no owner.
 
+#[cfg(test)]
+mod fuzz;
 mod value_log;
 
 use std::path::Path;

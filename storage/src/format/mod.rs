@@ -16,6 +16,8 @@
 
 pub(crate) mod bundle;
 pub(crate) mod checked;
+#[cfg(test)]
+mod fuzz;
 pub(crate) mod keys;
 pub(crate) mod label;
 pub(crate) mod location;

@@ -3,6 +3,7 @@
 
 mod collations;
 mod conversations;
+mod fuzz;
 mod oracle;
 mod pd;
 mod registry;

@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+mod fuzz;
 mod packer;
 #[path = "../../../sink/tests/it/replay.rs"]
 mod replay;

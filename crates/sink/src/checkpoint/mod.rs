@@ -1,6 +1,8 @@
 //! Reads and writes checkpoints in the formats of the Go version of TiDB Binlog.
 
 mod file;
+#[cfg(test)]
+mod fuzz;
 mod json;
 
 pub(crate) use file::FileCheckpoint;
