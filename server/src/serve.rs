@@ -34,6 +34,9 @@ const STREAM_WINDOW: u32 = 128 << 10;
 /// The HTTP/2 flow-control window of one connection. As large as possible, so that waiting requests do not block
 /// others.
 const CONNECTION_WINDOW: u32 = (1 << 31) - 1;
+/// The most open requests on one connection. Each takes memory. A TiDB in which more sessions commit at once queues
+/// their requests.
+const MAX_STREAMS: u32 = 4096;
 
 /// TCP keepalive detects clients that vanish without closing the connection. Detection takes 80 s, or, with
 /// unacknowledged data, until the kernel stops retransmitting. A slow reader stays connected. HTTP/2 pings would also
@@ -275,8 +278,7 @@ fn http_server() -> HttpServer {
         .initial_connection_window_size(CONNECTION_WINDOW)
         // grpc-go does not send this header, either.
         .auto_date_header(false)
-        // With hyper's default of 200, a TiDB with more sessions would queue their requests in its client.
-        .max_concurrent_streams(u32::MAX);
+        .max_concurrent_streams(MAX_STREAMS);
     http
 }
 
