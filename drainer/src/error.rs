@@ -80,9 +80,6 @@ pub enum Error {
     /// The TLS files cannot be used.
     #[error(transparent)]
     Tls(#[from] binlog_cli::tls::TlsError),
-    /// The HTTP and gRPC server failed.
-    #[error("cannot serve HTTP and gRPC: {0}")]
-    Serve(#[from] tonic::transport::Error),
     /// A defect: a task panicked.
     #[error("the drainer's {0} task has crashed, which is a defect; start the drainer again")]
     TaskPanicked(&'static str),
@@ -106,7 +103,6 @@ impl Error {
             | Error::ApplyFailed { .. }
             | Error::StreamFailed(_)
             | Error::Relay(_)
-            | Error::Serve(_)
             | Error::TaskPanicked(_) => 2,
             Error::Recovered { .. } => 3,
         }

@@ -455,10 +455,12 @@ mod tests {
             [Syncer.TO.Params]
             Time_Zone = "UTC"
             [Syncer.TO.Security]
+            SSL-CA = "a"
             SSL-Cert = "c"
             [Syncer.TO.Checkpoint]
             Type = "mysql"
             [Syncer.TO.Checkpoint.Security]
+            SSL-CA = "a"
             SSL-Key = "k"
         "#;
         std::fs::write(&path, text).unwrap();

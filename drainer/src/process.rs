@@ -9,6 +9,7 @@ use crate::{Config, PROGRAM, run};
 
 /// Runs a drainer until it stops, and returns the exit code. `args` does not contain the program's name.
 pub fn main(args: Vec<OsString>) -> ExitCode {
+    binlog_cli::prevent_core_dumps();
     let environment = |name: &str| std::env::var(name).ok();
     let check = |config: &Config| config.validate().map_err(|error| error.to_string());
     let LoadedConfig { config, redacted_json } =

@@ -163,6 +163,7 @@ pub(crate) fn server_of_url<'a>(
              or name a file in the configuration file ([dest-db] password-file)"
         ));
     }
+    let url = binlog_cli::without_password(url);
     let address = address.strip_suffix('/').unwrap_or(address);
     if address.contains('/') {
         return invalid(format!(

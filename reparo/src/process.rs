@@ -30,6 +30,7 @@ const FILE_ONLY: &str = "reparo";
 /// Runs one command, and returns the process's exit code. The code is 0 only if the command read the whole range and
 /// found no problem. `args` excludes the program name.
 pub fn main(args: Vec<OsString>) -> ExitCode {
+    binlog_cli::prevent_core_dumps();
     let has_environment =
         std::env::vars_os().any(|(name, _)| name.to_string_lossy().starts_with(PROGRAM.env_prefix));
     if let Err(exit) = Command::check_help(&args, has_environment) {

@@ -9,6 +9,7 @@ use crate::{Config, Error, PROGRAM, raise_open_files, run};
 
 /// Runs a pump until it is stopped, and returns the exit code of the process. `args` is the command line without the program's name.
 pub fn main(args: Vec<OsString>) -> ExitCode {
+    binlog_cli::prevent_core_dumps();
     let environment = |name: &str| std::env::var(name).ok();
     let check = |config: &Config| config.validate().map_err(|error| error.to_string());
     let LoadedConfig { config, redacted_json } =

@@ -15,6 +15,7 @@ use crate::ctl;
 /// `tools pump …` runs the pump, and likewise for `drainer`, `arbiter`, `reparo` and `binlogctl`. So the playground needs
 /// only one executable, and building it takes only one link step.
 pub fn main(mut args: Vec<OsString>) -> ExitCode {
+    binlog_cli::prevent_core_dumps();
     let program: Option<fn(Vec<OsString>) -> ExitCode> = match args.first().and_then(|word| word.to_str()) {
         Some("pump") => Some(binlog_server::main),
         Some("drainer") => Some(binlog_drainer::main),
@@ -46,6 +47,7 @@ pub fn main(mut args: Vec<OsString>) -> ExitCode {
 
 /// Runs one command of `binlogctl`, and returns the exit code of the process. `args` is the command line without the program's name.
 pub fn binlogctl(mut args: Vec<OsString>) -> ExitCode {
+    binlog_cli::prevent_core_dumps();
     // The console has the flags of reparo, because it reads binlogs.
     if args.first().is_some_and(|word| word == "console") {
         return binlog_console::main(args.split_off(1));

@@ -14,6 +14,7 @@ use crate::settings::Settings;
 
 /// Runs an arbiter until it stops, and returns the exit code. `args` does not contain the program's name.
 pub fn main(args: Vec<OsString>) -> ExitCode {
+    binlog_cli::prevent_core_dumps();
     let mut checked = None;
     let check = |config: &Config| Settings::new(config).map(|settings| checked = Some(settings));
     let LoadedConfig { config, redacted_json } =

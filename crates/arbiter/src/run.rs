@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::routing::get;
+use binlog_cli::tls::Handshake;
 use binlog_sink::{Sink, SinkOptions, TableMapper};
 use binlog_types::SystemClock;
 use tokio::net::TcpListener;
@@ -78,6 +79,6 @@ async fn serve_metrics(settings: &Settings, metrics: &Arc<Metrics>) -> Result<()
         tokio::spawn(async move { binlog_cli::push_metrics(&address, &instance, interval, gather).await });
     }
     let router = Router::new().route("/metrics", get(move || std::future::ready(gather())));
-    tokio::spawn(axum::serve(listener, router).into_future());
+    tokio::spawn(binlog_cli::serve_http(listener, Handshake::default(), router, CancellationToken::new()));
     Ok(())
 }

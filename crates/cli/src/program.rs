@@ -12,6 +12,8 @@ use toml::{Table, Value};
 
 use crate::arguments::Arguments;
 use crate::log::LineFormat;
+use crate::refusals::{refuse_unused_certificate, refuse_value};
+use crate::show::without_password;
 use crate::{Flag, FlagKind, Group, LogTo, help, log, show, version_text};
 
 /// A program: its help and its settings. Every program also has `-config`, `-config-check`, `-dump-config`,
@@ -134,16 +136,20 @@ impl Program {
         if let Some(key) = show::find_unquoted_secret(&table) {
             return Err(self.config_error(format!("{key} must be a text in quotes")));
         }
-        if let Some(reason) = self.flags().find_map(|flag| refuse_url(flag, &table)) {
+        if let Some(reason) = self.flags().find_map(|flag| refuse_value(flag, &table)) {
             return Err(self.config_error(reason));
         }
-        let config = C::deserialize(Value::Table(table.clone())).map_err(|e| self.config_error(e))?;
+        let config = C::deserialize(Value::Table(table.clone()))
+            .map_err(|error| self.config_error(without_password(&error.to_string())))?;
         let only_check = arguments.is_on("config-check");
         if arguments.is_on("dump-config") && !only_check {
             let file = show::as_toml_file(self, &table).map_err(|e| self.config_error(e))?;
             return Err(EarlyExit::Print(file.trim_end().to_owned()));
         }
         check(&config).map_err(|reason| self.config_error(reason))?;
+        if let Some(reason) = self.flags().find_map(|flag| refuse_unused_certificate(flag, &table)) {
+            return Err(self.config_error(reason));
+        }
         if only_check {
             return Err(EarlyExit::Print(format!("{}: the settings are valid", self.name)));
         }
@@ -179,7 +185,7 @@ impl Program {
             self.merge_file(&mut table, path)?;
         }
         if let Some(word) = &arguments.first_non_flag {
-            return Err(self.config_error(format!("'{word}' is not a valid flag")));
+            return Err(self.config_error(format!("'{}' is not a valid flag", without_password(word))));
         }
         for flag in self.flags().filter(|flag| !flag.name.is_empty()) {
             let argument = arguments.values.get(flag.name);
@@ -364,23 +370,6 @@ impl Program {
         table.insert(name.to_owned(), value);
         Ok(())
     }
-}
-
-/// Why a setting for a local directory or file is invalid, if it is a URL. As a path, `s3://…` would create a
-/// directory named `s3:`.
-fn refuse_url(flag: &Flag, table: &Table) -> Option<String> {
-    let kind = match flag.value_name {
-        "DIR" | "DIR,…" => "directory",
-        "FILE" => "file",
-        _ => return None,
-    };
-    let key = if flag.key.is_empty() { flag.name } else { flag.key };
-    let mut parts = key.split('.');
-    let first = table.get(parts.next()?)?;
-    let value = parts.try_fold(first, |value, part| value.get(part))?;
-    let values = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
-    let (scheme, _) = values.iter().filter_map(Value::as_str).find_map(|text| text.split_once("://"))?;
-    Some(format!("{key} must be a local {kind}, but it is a URL ({scheme}://…)"))
 }
 
 fn split_list(text: &str) -> Value {

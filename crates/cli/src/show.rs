@@ -6,24 +6,40 @@ use crate::Program;
 
 pub(crate) const REDACTED: &str = "******";
 
+/// Parts of the keys that hold secrets. The later ones are properties of Kafka clients, and Oracle's connect string.
+const SECRET_WORDS: [&str; 8] =
+    ["password", "secret", "token", "passphrase", "key.pem", "jaas", "oauthbearer.config", "connect-string"];
+
 /// Whether this key holds a secret. Keys ending in `file` hold only a path.
 pub(crate) fn is_secret(key: &str) -> bool {
     let key = key.to_ascii_lowercase();
-    !key.ends_with("file") && ["password", "secret", "token", "key.pem"].iter().any(|word| key.contains(word))
+    !key.ends_with("file") && SECRET_WORDS.iter().any(|word| key.contains(word))
 }
 
-/// Hides the password in `scheme://user:password@host`, and the options of a URL if one of them is a secret.
+/// Hides the password in `scheme://user:password@host` and in `user:password@host:port`, and the options of a URL if one
+/// of them is a secret.
 pub fn without_password(text: &str) -> String {
-    let Some((scheme, address)) = text.split_once("://") else { return text.to_owned() };
+    let Some((scheme, address)) = text.split_once("://") else {
+        let is_name = |user: &str| user.chars().all(|c| c.is_alphanumeric() || "-_.=".contains(c));
+        let has_port = |host: &str| host.split(':').skip(1).any(|port| port.starts_with(char::is_numeric));
+        let found = user_and_host(text).filter(|(user, host)| is_name(user) && has_port(host));
+        return found.map_or_else(|| text.to_owned(), |(user, host)| format!("{user}:{REDACTED}@{host}"));
+    };
     if let Some((location, options)) = text.split_once('?')
         && options.split('&').filter_map(|option| option.split_once('=')).any(|(name, _)| is_secret(name))
     {
         return format!("{}?{REDACTED}", without_password(location));
     }
-    match address.rsplit_once('@').and_then(|(account, host)| Some((account.split_once(':')?.0, host))) {
+    match user_and_host(address) {
         Some((user, host)) => format!("{scheme}://{user}:{REDACTED}@{host}"),
         None => text.to_owned(),
     }
+}
+
+/// Splits `user:password@host`.
+fn user_and_host(address: &str) -> Option<(&str, &str)> {
+    let (account, host) = address.rsplit_once('@')?;
+    Some((account.split_once(':')?.0, host))
 }
 
 /// Finds a secret that is not a string, such as `password = 123`. Serde's type error would reveal the value.
@@ -36,16 +52,18 @@ pub(crate) fn find_unquoted_secret(table: &Table) -> Option<&str> {
     })
 }
 
-/// Redacts all secrets, recursively. Empty secrets stay empty, to show that they are not set.
-fn redact(value: &mut Value) {
+/// Redacts all secrets in the value at the dotted `path`. Empty secrets stay empty, to show that they are not set.
+fn redact(path: &str, value: &mut Value) {
     match value {
         Value::Table(table) => {
             for (key, value) in table.iter_mut() {
                 let is_empty = value.as_str().is_some_and(str::is_empty);
-                if is_secret(key) && !is_empty { *value = REDACTED.into() } else { redact(value) }
+                // TOML reads `ssl.key.pem` without quotes as tables in tables, so the last key alone is not enough.
+                let path = format!("{path}.{key}");
+                if is_secret(&path) && !is_empty { *value = REDACTED.into() } else { redact(&path, value) }
             }
         }
-        Value::Array(values) => values.iter_mut().for_each(redact),
+        Value::Array(values) => values.iter_mut().for_each(|value| redact(path, value)),
         Value::String(text) => *text = without_password(text),
         _ => {}
     }
@@ -54,7 +72,7 @@ fn redact(value: &mut Value) {
 /// Returns the settings without their secrets.
 pub(crate) fn without_secrets(table: &Table) -> Table {
     let mut value = Value::Table(table.clone());
-    redact(&mut value);
+    redact("", &mut value);
     match value {
         Value::Table(table) => table,
         _ => Table::new(),
@@ -85,6 +103,14 @@ mod tests {
     fn secrets_in_the_options_of_a_url_are_hidden() {
         assert_eq!(without_password("s3://b/p?access-key=a&secret-access-key=s"), "s3://b/p?******");
         assert_eq!(without_password("s3://b/p?key-file=k"), "s3://b/p?key-file=k");
+    }
+
+    #[test]
+    fn an_address_needs_no_scheme() {
+        assert_eq!(without_password("root:p@w@tcp(db:3306)/"), "root:******@tcp(db:3306)/");
+        for open in ["db:3306", "sqlite:a@b.db", "t > '1:2' and mail = 'a@b:1'"] {
+            assert_eq!(without_password(open), open);
+        }
     }
 
     #[test]

@@ -31,8 +31,8 @@ pub struct TlsError(String);
 /// How long a client may take for the handshake, as in the Go version of TiDB Binlog.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Performs the server side of the TLS handshake, if TLS is enabled. Cheap to clone.
-#[derive(Clone)]
+/// Performs the server side of the TLS handshake, if TLS is enabled. The default has no TLS. Cheap to clone.
+#[derive(Clone, Default)]
 #[allow(missing_debug_implementations, reason = "rustls' acceptor has none")]
 pub struct Handshake {
     tls: Option<TlsAcceptor>,

@@ -110,7 +110,11 @@ const COMMAND: Group = Group::new(
         Flag::text("format", "text|json", "For actions and doctor: json writes one object a line.")
             .default("text"),
         Flag::text("timeout", "DURATION", "For doctor: how long to wait for an answer.").default("5s"),
-        Flag::text("text", "TEXT", "For encrypt: the password."),
+        Flag::text(
+            "text",
+            "TEXT",
+            "For encrypt: the password. `-`: read it from standard input, so that the list of processes does not show it.",
+        ),
         Flag::text(
             "http-token-file",
             "FILE",

@@ -34,6 +34,7 @@ mod relay_log;
 mod resume;
 mod resume_sqlite;
 mod resume_steps;
+mod security;
 mod slow_destination;
 #[path = "../../../sink/tests/it/sqlite.rs"]
 mod sqlite;
