@@ -418,7 +418,10 @@ async fn purged_binlogs_are_a_gap_in_the_report() {
     let of_transaction =
         UndoSettings { transactions: vec![crate::TransactionId::Either(7)], ..settings.clone() };
     let unknown = undo(&of_transaction, std::future::pending()).await.unwrap_err();
-    assert!(matches!(unknown, Error::Undo(UndoError::UnknownTransaction { ts: 7 })), "{unknown}");
+    assert!(
+        matches!(unknown, Error::Undo(UndoError::UnknownTransaction { ts: crate::TransactionId::Either(7) })),
+        "{unknown}"
+    );
 
     let report = undo(&settings, std::future::pending()).await.unwrap();
     let [missing] = report.gaps.as_slice() else { panic!("{report}") };
