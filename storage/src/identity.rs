@@ -58,14 +58,14 @@ impl StoreIdentity {
 
     /// Reads the identity of an existing store.
     pub(crate) fn read(db: &Db, dir: &Path) -> Result<Self, Error> {
-        let stamp = read_meta(db, meta::STAMP, meta::Stamp::decode)?
+        let stamp = read_meta(db, meta::STAMP, meta::Stamp::decode)
+            .map_err(|error| name_newer_version(error, db, dir))?
             .ok_or_else(|| Error::NotAStore { dir: dir.to_owned() })?;
         let incarnation = read_meta(db, meta::INCARNATION, meta::decode_number)?.unwrap_or(0);
-        let node_id = read_meta(db, meta::NODE_ID, |body| Ok(String::from_utf8_lossy(body).into_owned()))?
-            .ok_or_else(|| Error::Corrupt {
-                position: "meta \"node-id\"".to_owned(),
-                problem: "it is missing".to_owned(),
-            })?;
+        let node_id = read_meta(db, meta::NODE_ID, decode_text)?.ok_or_else(|| Error::Corrupt {
+            position: "meta \"node-id\"".to_owned(),
+            problem: "it is missing".to_owned(),
+        })?;
         let node_id = NodeId::new(&node_id).map_err(|error| Error::Corrupt {
             position: "meta \"node-id\"".to_owned(),
             problem: error.to_string(),
@@ -126,10 +126,25 @@ impl StoreIdentity {
         }
         identity.incarnation += 1;
         batch.put(Cf::Meta, meta::NODE_ID, &checked::encode(identity.node_id.as_str().as_bytes()));
+        batch.put(Cf::Meta, meta::WRITTEN_BY, &checked::encode(env!("CARGO_PKG_VERSION").as_bytes()));
         batch.put(Cf::Meta, meta::INCARNATION, &checked::encode(&meta::encode_number(identity.incarnation)));
         db.write(batch, Durability::Synced)?;
         Ok(identity)
     }
+}
+
+fn decode_text(body: &[u8]) -> Result<String, crate::format::FormatError> {
+    Ok(String::from_utf8_lossy(body).into_owned())
+}
+
+/// If the stamp has a later format, tells which version can open the store.
+fn name_newer_version(error: Error, db: &Db, dir: &Path) -> Error {
+    let Error::NewerFormat { found, supported, .. } = error else { return error };
+    let position = match read_meta(db, meta::WRITTEN_BY, decode_text) {
+        Ok(Some(version)) => format!("the store in {}, which version {version} has written,", dir.display()),
+        _ => format!("the store in {}", dir.display()),
+    };
+    Error::NewerFormat { position, found, supported }
 }
 
 /// Creates a version 4 UUID, which has 122 random bits.

@@ -23,6 +23,8 @@ pub(crate) const KNOWN_FEATURES: u64 = CAPTURED;
 
 pub(crate) const STAMP: &[u8] = b"stamp";
 pub(crate) const INCARNATION: &[u8] = b"incarnation";
+/// The version of the program that last opened the store for writing.
+pub(crate) const WRITTEN_BY: &[u8] = b"written-by";
 pub(crate) const NODE_ID: &[u8] = b"node-id";
 pub(crate) const WATERMARK: &[u8] = b"watermark";
 pub(crate) const SAFE_POINT: &[u8] = b"safe-point";

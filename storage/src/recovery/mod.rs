@@ -48,7 +48,7 @@ use crate::{Error, identity};
 pub(crate) fn explain_corrupt_wal(error: Error, dir: &Path, settings: &DbSettings) -> Error {
     let Error::Corrupt { problem: message, .. } = &error else { return error };
     let find_safe_commits = || {
-        let db = Db::open_corrupt(dir, settings).ok()?;
+        let (db, _copy) = Db::open_corrupt(dir, settings).ok()?;
         let safe_point = identity::read_ts(&db, meta::SAFE_POINT).unwrap_or(CommitTs::ZERO);
         let complete_through = salvage::complete_in_files(&db, safe_point).ok()?;
         let mut prewrites = BTreeMap::new();

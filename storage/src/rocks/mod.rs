@@ -2,6 +2,7 @@
 
 mod cursor;
 mod error;
+mod log_files;
 mod metrics;
 mod settings;
 mod sorted_file;
@@ -9,6 +10,7 @@ mod sorted_file;
 use std::path::{Path, PathBuf};
 
 use rocksdb::{ColumnFamily, DB, DBRecoveryMode, FlushOptions, Options, WriteBatch, WriteOptions};
+use tempfile::TempDir;
 
 use crate::Error;
 pub(crate) use cursor::{Cursor, OwnedEntry, ReadPattern};
@@ -69,28 +71,45 @@ impl std::fmt::Debug for Db {
 impl Db {
     /// Opens the database in `dir`. Creates it if there is none.
     pub(crate) fn open(dir: &Path, settings: &DbSettings) -> Result<Self, Error> {
+        log_files::check(dir)?.iter().try_for_each(log_files::TornEnd::cut_off)?;
         let options = settings.db_options();
         let families = Cf::ALL.map(|cf| (cf.name(), settings.family_options(cf)));
         let db = DB::open_cf_with_opts(&options, dir, families).map_err(db_error("open its files", dir))?;
         Ok(Db { db, options, dir: dir.to_owned() })
     }
 
-    /// Opens the database in `dir` only for reading.
+    /// Opens the database in `dir` only for reading. If a sorted file cannot be opened, only the reads that need it fail.
     pub(crate) fn open_read_only(dir: &Path, settings: &DbSettings) -> Result<Self, Error> {
-        Self::open_for_reading(dir, settings, settings.db_options())
-    }
-
-    /// Like [`Db::open_read_only`], but skips the corrupt parts of the write-ahead log.
-    pub(crate) fn open_corrupt(dir: &Path, settings: &DbSettings) -> Result<Self, Error> {
-        let mut options = settings.db_options();
-        options.set_wal_recovery_mode(DBRecoveryMode::SkipAnyCorruptedRecord);
-        Self::open_for_reading(dir, settings, options)
-    }
-
-    fn open_for_reading(dir: &Path, settings: &DbSettings, mut options: Options) -> Result<Self, Error> {
         if !dir.join("CURRENT").is_file() {
             return Err(Error::NotAStore { dir: dir.to_owned() });
         }
+        let mut options = settings.db_options();
+        if !log_files::check(dir)?.is_empty() {
+            // A reader cannot cut off a torn end, so RocksDB has to stop there.
+            options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
+        }
+        match Self::open_for_reading(dir, settings, options.clone()) {
+            Err(Error::Corrupt { problem, .. }) if problem.contains(".sst") => {
+                options.set_paranoid_checks(false);
+                Self::open_for_reading(dir, settings, options)
+            }
+            opened => opened,
+        }
+    }
+
+    /// Like [`Db::open_read_only`], but skips the corrupt parts of the write-ahead log. Also returns the directory with the
+    /// copy of that log.
+    pub(crate) fn open_corrupt(dir: &Path, settings: &DbSettings) -> Result<(Self, TempDir), Error> {
+        log_files::check_manifest(dir)?;
+        let copy = tempfile::tempdir().map_err(log_files::file_error(&std::env::temp_dir()))?;
+        log_files::copy_without_damage(dir, copy.path())?;
+        let mut options = settings.db_options();
+        options.set_wal_dir(copy.path());
+        options.set_wal_recovery_mode(DBRecoveryMode::SkipAnyCorruptedRecord);
+        Ok((Self::open_for_reading(dir, settings, options)?, copy))
+    }
+
+    fn open_for_reading(dir: &Path, settings: &DbSettings, mut options: Options) -> Result<Self, Error> {
         options.create_if_missing(false);
         options.create_missing_column_families(false);
         let existing = DB::list_cf(&options, dir).map_err(db_error("open its files for reading", dir))?;
@@ -121,9 +140,12 @@ impl Db {
     }
 
     /// Writes a batch atomically.
-    pub(crate) fn write(&self, batch: Batch<'_>, durability: Durability) -> Result<(), Error> {
+    pub(crate) fn write(&self, mut batch: Batch<'_>, durability: Durability) -> Result<(), Error> {
         if batch.is_empty() && durability != Durability::Synced {
             return Ok(());
+        }
+        if durability == Durability::Synced {
+            batch.inner.put_log_data(log_files::SYNC_MARK);
         }
         let mut options = WriteOptions::default();
         options.set_sync(durability == Durability::Synced);

@@ -1,5 +1,7 @@
 //! Opens a store: for writing, or only for reading.
 
+use std::fs::{self, File};
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -36,6 +38,27 @@ fn stored_schema_version(db: &Db) -> Result<SchemaVersion, Error> {
     Ok(SchemaVersion(read_meta(db, meta::SCHEMA_COMPLETE, meta::decode_signed)?.unwrap_or(0)))
 }
 
+/// Creates the directory durably, if there is none.
+fn create_dir(dir: &Path) -> io::Result<()> {
+    if dir.is_dir() {
+        return Ok(());
+    }
+    fs::create_dir_all(dir)?;
+    File::open(dir.join(".."))?.sync_all()
+}
+
+/// Finds out why RocksDB cannot open a database for writing.
+fn explain_open_error(error: Error, dir: &Path, settings: &DbSettings) -> Error {
+    // A later format may have more column families. RocksDB then opens the database only for reading.
+    if matches!(error, Error::Internal { .. })
+        && let Ok(db) = Db::open_read_only(dir, settings)
+        && let Err(newer @ Error::NewerFormat { .. }) = StoreIdentity::read(&db, dir)
+    {
+        return newer;
+    }
+    recovery::explain_corrupt_wal(error, dir, settings)
+}
+
 impl Store {
     /// Opens the store in `dir` for writing, and recovers what the last process left. Creates the store if
     /// there is none.
@@ -45,15 +68,14 @@ impl Store {
     /// [`Error::NewerFormat`], [`Error::Corrupt`], [`Error::CorruptWal`], [`Error::NoSpace`],
     /// [`Error::Internal`].
     pub fn open(dir: &Path, options: Options) -> Result<Self, Error> {
-        std::fs::create_dir_all(dir).map_err(|error| Error::Internal {
+        create_dir(dir).map_err(|error| Error::Internal {
             action: "create its directory",
             message: format!("{}: {error}", dir.display()),
         })?;
         let safe_point = Arc::new(AtomicU64::new(0));
         let settings = db_settings(&options.tuning, options.retention, &safe_point);
-        let db = Arc::new(
-            Db::open(dir, &settings).map_err(|error| recovery::explain_corrupt_wal(error, dir, &settings))?,
-        );
+        let db =
+            Arc::new(Db::open(dir, &settings).map_err(|error| explain_open_error(error, dir, &settings))?);
         let identity = StoreIdentity::open(&db, dir, &options)?;
         let stored_safe_point = read_ts(&db, meta::SAFE_POINT)?;
         safe_point.store(stored_safe_point.raw(), Ordering::Release);

@@ -4,13 +4,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use binlog_storage::{Error, FailPoint, FailPoints, Store};
+use binlog_testdisk::{Disk, seed};
 use binlog_types::{CommitTs, Fragment, Gap, GapReason, SchemaVersion, StartTs};
 use bytes::Bytes;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tempfile::TempDir;
 
-use crate::powerloss::{self, Lab};
+use crate::powerloss::{self, store_dir};
 use crate::support::*;
 
 /// The steps that a captured record passes.
@@ -121,8 +122,7 @@ impl Reader {
 
 #[test]
 fn a_crash_at_any_step_loses_nothing_that_is_not_captured_again() {
-    let seed = powerloss::seed();
-    println!("SEED={seed}");
+    let seed = seed();
     let mut random = StdRng::seed_from_u64(seed);
     let history = history(seed);
     for point in POINTS {
@@ -190,20 +190,20 @@ fn child() {
 
 #[test]
 fn after_a_power_failure_all_records_up_to_the_watermark_are_there() {
-    let seed = powerloss::seed();
-    println!("SEED={seed}");
+    let seed = seed();
     let history_seed = seed % (1 << 32);
-    let (mut lab, history) = (Lab::new(seed), history(history_seed));
+    let history = history(history_seed);
     let mut random = StdRng::seed_from_u64(seed);
     for point in POINTS {
-        let dir = quick_dir();
-        new_store(dir.path());
+        let disk = Disk::default();
+        new_store(&store_dir(&disk));
+        disk.sync_everything();
         let often = matches!(point, FailPoint::BeforeLogWrite | FailPoint::AfterLogWrite);
         let pass = random.random_range(1..if often { 50 } else { 5 });
         let name = format!("{point:?}");
-        let (_, image) =
-            powerloss::die(&mut lab, "capture::child", dir.path(), &name, pass, true, history_seed);
-        let store = open(image.path());
+        powerloss::die(&disk, "capture::child", &name, pass, true, history_seed);
+        disk.lose_power(&mut random);
+        let store = open(&store_dir(&disk));
         println!("{name}, pass {pass}: complete up to {}", store.watermark());
         assert_eq!(rows(&store), through(&history, store.watermark()), "{name}, pass {pass}");
         capture(&store, &history, 1, || {}).unwrap();

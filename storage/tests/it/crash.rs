@@ -75,8 +75,7 @@ fn write_for_ever(store: &Store, tso: &AtomicU64, seed: u64) {
 
 #[test]
 fn a_killed_process_loses_nothing_that_it_acknowledged() {
-    let seed: u64 = std::env::var("SEED").ok().map_or_else(rand::random, |seed| seed.parse().unwrap());
-    println!("SEED={seed}");
+    let seed = binlog_testdisk::seed();
     let mut random = StdRng::seed_from_u64(seed);
     let dir = quick_dir();
     let mut base = 1000;

@@ -59,7 +59,7 @@ fn work(store: &Store, acknowledged: &Acknowledged, mut done: impl FnMut() -> bo
     Ok(())
 }
 
-pub(crate) fn check(store: &Store, acknowledged: &BTreeSet<(u64, u64)>, point: FailPoint) {
+pub(crate) fn check(store: &Store, acknowledged: &BTreeSet<(u64, u64)>, point: impl std::fmt::Debug) {
     for undecided in store.unresolved(usize::MAX) {
         let start = undecided.start_ts.raw();
         // The rollback of `base + 2` was acknowledged before the commit of `base + 1`.

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use crate::support::*;
 
 /// The newest format. [`write`] creates its directory.
-const NEWEST: u32 = 3;
+pub(crate) const NEWEST: u32 = 3;
 const SAFE_POINT: u64 = 60;
 const LARGE: u64 = 300;
 const FILLER: u64 = 320;
@@ -21,7 +21,7 @@ const LATE: u64 = 351;
 const OPEN: u64 = 500;
 const LAST: u64 = 455;
 
-fn fixtures() -> PathBuf {
+pub(crate) fn fixtures() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures")
 }
 
@@ -60,7 +60,7 @@ fn write_pairs(store: &Store, from: u64, count: u64) {
 }
 
 /// Checks everything that a fixture holds.
-fn check(store: &Store, format: &str) {
+pub(crate) fn check(store: &Store, format: &str) {
     let mut expected: Vec<Row> = pairs(10, 25).map(|(start, at)| Row::of(start, at)).collect();
     expected.push(Row { payload: large(), ..Row::of(LARGE, LARGE + 5) });
     expected.push(Row::fake(FILLER));
@@ -84,7 +84,7 @@ fn check(store: &Store, format: &str) {
 }
 
 /// Copies a store, without the files that RocksDB creates again.
-fn copy(from: &Path, to: &Path) {
+pub(crate) fn copy(from: &Path, to: &Path) {
     for file in std::fs::read_dir(from).unwrap() {
         let file = file.unwrap();
         let name = file.file_name().into_string().unwrap();

@@ -1,79 +1,30 @@
 //! Simulates power failures: the process dies *and* loses everything that it has not synced.
 //!
-//! The test compiles a small library (`powerloss.c`) and preloads it into the process. The library logs every
-//! sync of a file and of the directory. From this log, [`Lab::image`] rebuilds what a disk may hold: the file
-//! names of the last directory sync, and each file up to its last sync, plus a random part of the rest.
+//! The process writes to a simulated disk, which also tears and reorders the writes that were not synced.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use binlog_storage::{FailPoints, Store, Write};
+use binlog_testdisk::{Disk, rounds, seed};
 use binlog_types::CommitTs;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use tempfile::TempDir;
 
 use crate::failures::{POINTS, check};
 use crate::support::*;
 
 const DIR: &str = "POWERLOSS_DIR";
-const KEEP: &str = "POWERLOSS_KEEP";
 const POINT: &str = "POWERLOSS_POINT";
 const PASS: &str = "POWERLOSS_PASS";
 const SYNC: &str = "POWERLOSS_SYNC";
 const BASE: &str = "POWERLOSS_BASE";
 
-/// The preloaded library.
-pub(crate) struct Lab {
-    library: PathBuf,
-    random: StdRng,
-    _dir: TempDir,
-}
-
-impl Lab {
-    pub(crate) fn new(seed: u64) -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        let library = dir.path().join("powerloss.so");
-        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/powerloss.c");
-        let mut cc = Command::new("cc");
-        cc.args(["-shared", "-fPIC", "-O1", "-Wall", "-Werror", "-o"]).arg(&library).arg(source).arg("-ldl");
-        assert!(cc.status().unwrap().success(), "{cc:?}");
-        Lab { library, random: StdRng::seed_from_u64(seed), _dir: dir }
-    }
-
-    /// Copies what a power failure leaves of `dir` into a new directory. `keep` has the log of syncs.
-    fn image(&mut self, dir: &Path, keep: &Path) -> TempDir {
-        let notes = std::fs::read_to_string(keep.join("journal")).unwrap();
-        // The last line may be incomplete.
-        let whole = &notes[..notes.rfind('\n').map_or(0, |end| end + 1)];
-        let (mut names, mut synced) = (HashMap::new(), HashMap::new());
-        for line in whole.lines() {
-            let words: Vec<&str> = line.split(' ').collect();
-            match words[0] {
-                "D" => names = words[1..].chunks(2).map(|c| (c[0].to_owned(), c[1].to_owned())).collect(),
-                "F" => drop(synced.insert(words[1].to_owned(), words[2].parse::<usize>().unwrap())),
-                other => panic!("{other} in the notes"),
-            }
-        }
-        let image = tempfile::tempdir_in(dir.parent().unwrap()).unwrap();
-        for (name, inode) in names {
-            // Files from before the process are complete.
-            let bytes = std::fs::read(keep.join(&inode)).or_else(|_| std::fs::read(dir.join(&name)));
-            let Ok(bytes) = bytes else { continue };
-            let fixed = if keep.join(&inode).exists() {
-                synced.get(&inode).copied().unwrap_or(0)
-            } else {
-                bytes.len()
-            };
-            let torn = self.random.random_range(0..=bytes.len().saturating_sub(fixed));
-            let kept = (fixed + torn * usize::from(self.random.random_bool(0.5))).min(bytes.len());
-            std::fs::write(image.path().join(&name), &bytes[..kept]).unwrap();
-        }
-        image
-    }
+pub(crate) fn store_dir(disk: &Disk) -> PathBuf {
+    disk.path().join("binlog")
 }
 
 /// Opens the store in a process that dies at a step. Also returns the number `base` of [`die`]. `None`: no test has
@@ -118,23 +69,19 @@ fn child() {
     std::process::abort();
 }
 
-/// Runs the test `child` in a process in `dir` until it dies at a step. Returns the acknowledged commits and the
-/// remaining directory.
+/// Runs the test `child` in a process until it dies at a step. Returns the acknowledged commits.
 pub(crate) fn die(
-    lab: &mut Lab,
+    disk: &Disk,
     child: &str,
-    dir: &Path,
     point: &str,
     pass: u64,
     sync: bool,
     base: u64,
-) -> (BTreeSet<(u64, u64)>, TempDir) {
-    let keep = tempfile::tempdir_in(dir.parent().unwrap()).unwrap();
+) -> BTreeSet<(u64, u64)> {
     let mut child = Command::new(std::env::current_exe().unwrap())
         .args([child, "--exact", "--nocapture"])
-        .env("LD_PRELOAD", &lab.library)
-        .env(DIR, dir)
-        .env(KEEP, keep.path())
+        .envs(disk.env())
+        .env(DIR, store_dir(disk))
         .env(POINT, point)
         .env(PASS, pass.to_string())
         .env(SYNC, u8::from(sync).to_string())
@@ -151,41 +98,65 @@ pub(crate) fn die(
             acknowledged.insert((*start, *at));
         }
     }
-    assert!(!child.wait().unwrap().success(), "it was to die");
-    let image = lab.image(dir, keep.path());
-    (acknowledged, image)
+    assert_eq!(child.wait().unwrap().code(), None, "it was to die");
+    acknowledged
 }
 
-pub(crate) fn seed() -> u64 {
-    std::env::var("SEED").ok().map_or_else(rand::random, |seed| seed.parse().unwrap())
+/// Cuts the power, and checks the store.
+fn check_after_power_failure(
+    disk: &Disk,
+    random: &mut StdRng,
+    acknowledged: &BTreeSet<(u64, u64)>,
+    place: &str,
+) {
+    disk.lose_power(random);
+    let dead = Store::open_read_only(&store_dir(disk)).map(|dead| rows(&dead));
+    let store = Store::open(&store_dir(disk), options()).expect(place);
+    match dead {
+        Ok(seen) => assert!(rows(&store).starts_with(&seen), "{place}: what a reader of the dead store saw"),
+        // Only a pump can cut off the torn end of a MANIFEST.
+        Err(error) => {
+            assert!(acknowledged.is_empty() || error.to_string().contains("MANIFEST"), "{place}: {error}")
+        }
+    }
+    check(&store, acknowledged, place);
+    store.close().unwrap();
+    disk.sync_everything();
 }
 
 #[test]
 fn a_power_failure_at_any_step_loses_nothing_acknowledged() {
-    let seed = seed();
-    println!("SEED={seed}");
-    let mut lab = Lab::new(seed);
+    let mut random = StdRng::seed_from_u64(seed());
     for point in POINTS {
         let name = format!("{point:?}");
         let often = matches!(name.as_str(), "BeforeBatch" | "AfterBatch" | "BeforeLogWrite" | "AfterSettle");
-        let first = quick_dir();
-        let mut dir = first;
-        let mut acknowledged = BTreeSet::new();
+        let (disk, mut acknowledged) = (Disk::default(), BTreeSet::new());
         // Twice: the second process starts from what the first one left.
         for round in 0..2_u64 {
-            let pass = lab.random.random_range(1..=if often { 300 } else { 4 });
-            println!("{name}, pass {pass}");
-            let base = 1000 + 10_000 * round;
-            let (new, image) = die(&mut lab, CHILD, dir.path(), &name, pass, true, base);
-            acknowledged.extend(new);
-            let dead = Store::open_read_only(image.path()).map(|dead| rows(&dead));
-            let store = open(image.path());
-            if let Ok(seen) = dead {
-                assert!(rows(&store).starts_with(&seen), "{name}: what a reader of the dead store saw");
-            }
-            check(&store, &acknowledged, point);
-            store.close().unwrap();
-            dir = image;
+            let pass = random.random_range(1..=if often { 300 } else { 4 });
+            acknowledged.extend(die(&disk, CHILD, &name, pass, true, 1000 + 10_000 * round));
+            check_after_power_failure(&disk, &mut random, &acknowledged, &format!("{name}, pass {pass}"));
+        }
+    }
+}
+
+/// These syncs include those of RocksDB: while it creates and recovers the store, flushes, and compacts.
+#[test]
+fn a_power_failure_during_any_sync_loses_nothing_acknowledged() {
+    let mut random = StdRng::seed_from_u64(seed());
+    for _ in 0..rounds(6) {
+        let (disk, mut acknowledged) = (Disk::default(), BTreeSet::new());
+        for round in 0..3_u64 {
+            let last = if random.random_bool(0.3) { 30 } else { 500 };
+            let sync = random.random_range(1..=last);
+            disk.kill_at_sync(sync);
+            acknowledged.extend(die(&disk, CHILD, "no step", 0, true, 1000 + 10_000 * round));
+            check_after_power_failure(
+                &disk,
+                &mut random,
+                &acknowledged,
+                &format!("round {round}, sync {sync}"),
+            );
         }
     }
 }
@@ -193,14 +164,12 @@ fn a_power_failure_at_any_step_loses_nothing_acknowledged() {
 /// Checks the simulation itself: a store that does not sync must lose acknowledged commits.
 #[test]
 fn the_simulation_loses_commits_that_were_not_synced() {
-    let seed = seed();
-    println!("SEED={seed}");
-    let mut lab = Lab::new(seed);
     // Right after a flush there may be nothing to lose, so try several times.
     let lost = (880..900).step_by(5).map(|pass| {
-        let dir = quick_dir();
-        let (acknowledged, image) = die(&mut lab, CHILD, dir.path(), "AfterBatch", pass, false, 1000);
-        let store = open(image.path());
+        let disk = Disk::default();
+        let acknowledged = die(&disk, CHILD, "AfterBatch", pass, false, 1000);
+        disk.lose_all_unsynced();
+        let store = open(&store_dir(&disk));
         for undecided in store.unresolved(usize::MAX) {
             store.write(Write::Rollback(undecided.start_ts)).unwrap();
         }

@@ -2,6 +2,8 @@
 
 mod bundles;
 mod commit_markers;
+mod flipped_bits;
+mod later_format;
 mod records;
 mod verify;
 mod wal;
@@ -37,6 +39,14 @@ fn corrupt_file(path: &Path) {
     let middle = bytes.len() / 2;
     bytes[middle] ^= 0x55;
     std::fs::write(path, bytes).unwrap();
+}
+
+/// The offsets of the entries of a write-ahead log or a MANIFEST that has only one block.
+fn entry_offsets(path: &Path) -> Vec<usize> {
+    let bytes = std::fs::read(path).unwrap();
+    assert!(bytes.len() < 32 << 10);
+    let next = |at: &usize| Some(at + 7 + usize::from(u16::from_le_bytes([bytes[at + 4], bytes[at + 5]])));
+    std::iter::successors(Some(0), |at| next(at).filter(|next| *next < bytes.len())).collect()
 }
 
 /// The key of a fragment in `log`.

@@ -2,7 +2,7 @@
 
 use binlog_storage::{Error, ErrorKind, Store};
 
-use super::{corrupt_file, edit, filled, fragment_key, newest};
+use super::{corrupt_file, edit, entry_offsets, filled, fragment_key, newest};
 use crate::support::*;
 
 #[test]
@@ -19,6 +19,32 @@ fn a_torn_tail_of_the_write_ahead_log_was_never_acknowledged() {
         let found = rows(&open(torn.path()));
         let all = rows(&store);
         assert!(found.len() + 1 >= all.len() && all.starts_with(&found), "{} of {}", found.len(), all.len());
+    }
+}
+
+#[test]
+fn a_sector_of_zeros_is_cut_off_only_if_it_was_never_synced() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = filled(dir.path());
+    let noise = (0..400_u64).flat_map(|n| n.pow(3).wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes());
+    store.write(prewrite_of(100, noise.collect())).unwrap();
+    let offsets = entry_offsets(&newest(dir.path(), "log"));
+    let with_zeros_in_entry_at = |offset: usize| {
+        let image = crash_image(dir.path());
+        let log = newest(image.path(), "log");
+        let mut bytes = std::fs::read(&log).unwrap();
+        bytes[(offset + 1).next_multiple_of(512)..][..512].fill(0);
+        std::fs::write(log, bytes).unwrap();
+        image
+    };
+    // The sync of the last entry may not have returned.
+    let torn = with_zeros_in_entry_at(offsets[offsets.len() - 1]);
+    assert_eq!(rows(&Store::open_read_only(torn.path()).unwrap()), rows(&store));
+    assert_eq!(rows(&open(torn.path())), rows(&store));
+
+    let damaged = with_zeros_in_entry_at(offsets[3]);
+    for opened in [Store::open_read_only(damaged.path()), Store::open(damaged.path(), options())] {
+        assert!(matches!(opened, Err(Error::CorruptWal { .. })), "{opened:?}");
     }
 }
 

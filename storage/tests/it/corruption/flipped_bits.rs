@@ -1,0 +1,139 @@
+//! Flips bits in every file of a store.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use binlog_storage::{Error, Store};
+use binlog_testdisk::{bits, flip_bit, rounds, seed};
+use binlog_types::{CommitTs, SchemaVersion};
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+use tempfile::TempDir;
+
+use super::{entry_offsets, newest};
+use crate::fixture;
+use crate::support::*;
+
+/// A store with records in files and in the write-ahead log, with gaps, a schema and an unresolved prewrite.
+fn crashed_store() -> TempDir {
+    let dir = quick_dir();
+    fixture::copy(&fixture::fixtures().join(format!("format-{}", fixture::NEWEST)), dir.path());
+    dir
+}
+
+fn files(dir: &Path) -> Vec<PathBuf> {
+    let mut files: Vec<_> = dir.read_dir().unwrap().map(|entry| entry.unwrap().path()).collect();
+    files.sort();
+    files
+}
+
+/// Everything but the records.
+fn facts(store: &Store) -> Result<String, Error> {
+    let unresolved: Vec<_> = store.unresolved(9).into_iter().map(|prewrite| prewrite.start_ts).collect();
+    let (schema, meta) = (store.schema(SchemaVersion(-1))?, store.get_meta("oracle")?);
+    Ok(format!(
+        "{:?}",
+        (store.uuid(), store.safe_point(), store.watermark(), store.gaps(), unresolved, schema, meta)
+    ))
+}
+
+/// Checks that a damaged store tells the truth, and returns how it does.
+fn outcome(opened: Result<Store, Error>, intact: &Store, place: &str) -> &'static str {
+    let Ok(store) = opened else { return "refused" };
+    let corrupt = store.verify().unwrap().corrupt_ranges;
+    if corrupt.is_empty() {
+        assert_eq!((rows(&store), facts(&store)), (rows(intact), facts(intact)), "{place}");
+        return "unharmed";
+    }
+    assert_eq!(store.safe_point(), intact.safe_point(), "{place}");
+    let mut readable = 0;
+    for row in rows(intact) {
+        let is_named = corrupt.iter().any(|corrupt| corrupt.range.contains(CommitTs::new(row.commit)));
+        match try_scan(&store, row.commit - 1, row.commit) {
+            Ok(fragments) if row.commit <= store.watermark().raw() => {
+                assert_eq!(rows_of(&fragments), [row], "{place}");
+                readable += 1;
+            }
+            other => assert!(is_named, "{place}: {} is outside of {corrupt:?}: {other:?}", row.commit),
+        }
+    }
+    if readable > 0 { "partly readable" } else { "unreadable" }
+}
+
+#[test]
+fn a_flipped_bit_in_any_file_never_changes_a_result() {
+    let mut random = StdRng::seed_from_u64(seed());
+    let original = crashed_store();
+    let intact = Store::open_read_only(original.path()).unwrap();
+    let mut outcomes = BTreeMap::new();
+    for file in files(original.path()) {
+        for _ in 0..rounds(2) {
+            let (dir, bit) = (crashed_store(), random.random_range(0..bits(&file)));
+            let name = file.file_name().unwrap().to_str().unwrap();
+            flip_bit(&dir.path().join(name), bit);
+            let place = format!("bit {bit} of {name}");
+            let reading = outcome(Store::open_read_only(dir.path()), &intact, &place);
+            let writing = outcome(Store::open(dir.path(), options()).inspect(barrier), &intact, &place);
+            *outcomes.entry((name.to_owned(), reading, writing)).or_insert(0) += 1;
+        }
+    }
+    outcomes.iter().for_each(|outcome| println!("{outcome:?}"));
+}
+
+/// RocksDB alone takes a raised length for the end of the file, and never returns from some wrong types.
+#[test]
+fn a_flipped_bit_in_the_header_of_an_entry_is_found() {
+    let dir = crashed_store();
+    for file in [newest(dir.path(), "log"), files(dir.path()).pop().unwrap()] {
+        let (offsets, name) = (entry_offsets(&file), file.file_name().unwrap().to_str().unwrap());
+        for offset in [offsets[0], offsets[offsets.len() / 2], offsets[offsets.len() - 1]] {
+            // The length and the type follow the checksum.
+            for bit in (32..56).map(|bit| 8 * offset as u64 + bit) {
+                flip_bit(&file, bit);
+                for opened in [Store::open_read_only(dir.path()), Store::open(dir.path(), options())] {
+                    let error = opened.expect_err(&format!("bit {bit} of {name}"));
+                    assert!(
+                        error.to_string().contains(&format!("offset {offset} of {}", file.display())),
+                        "{error}"
+                    );
+                    assert_eq!(matches!(error, Error::CorruptWal { .. }), name.ends_with(".log"), "{error}");
+                }
+                flip_bit(&file, bit);
+            }
+        }
+    }
+    fixture::check(&open(dir.path()), "the refusals have changed nothing");
+}
+
+#[test]
+fn a_file_of_records_that_cannot_be_opened_hides_no_other_file() {
+    let dir = quick_dir();
+    for first in [10, 110, 210] {
+        super::store_with(dir.path(), (first..first + 90).step_by(10)).close().unwrap();
+    }
+    let mut names = Vec::new();
+    super::edit(dir.path(), |db| {
+        // As the store does in the background, this moves the files out of level 0.
+        let log = db.cf_handle("log").unwrap();
+        for first in [10, 110, 210] {
+            let key = |commit| super::fragment_key(0, commit, 0);
+            db.compact_range_cf(log, Some(key(first)), Some(key(first + 90)));
+        }
+        let mut files = db.live_files().unwrap();
+        files.retain(|file| file.column_family_name == "log");
+        files.sort_by(|a, b| a.start_key.cmp(&b.start_key));
+        names.extend(files.into_iter().map(|file| file.name));
+    });
+    assert_eq!(names.len(), 3);
+    let middle = dir.path().join(names[1].trim_start_matches('/'));
+    flip_bit(&middle, bits(&middle) - 1);
+    let store = Store::open_read_only(dir.path()).unwrap();
+    let corrupt = store.verify().unwrap().corrupt_ranges;
+    assert_eq!(
+        corrupt.iter().map(|corrupt| corrupt.range).collect::<Vec<_>>(),
+        [range(90, 210)],
+        "{corrupt:?}"
+    );
+    assert_eq!(rows_of(&try_scan(&store, 0, 90).unwrap()).len(), 8);
+    assert_eq!(rows_of(&try_scan(&store, 210, 300).unwrap()).len(), 9);
+}
