@@ -16,7 +16,7 @@ use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use binlog_cli::{DirLock, DirLockError, HostPort, hostname, replace_file};
+use binlog_cli::{DirLock, DirLockError, HostPort, create_dir, hostname, replace_file};
 use binlog_types::NodeId;
 
 use crate::Error;
@@ -60,7 +60,7 @@ impl DataDir {
     /// Writes the barrier, so that the original cannot start here.
     pub(crate) fn block_original(&self) -> Result<(), Error> {
         let barrier = self.path.join("value").join(BARRIER_NAME);
-        fs::create_dir_all(self.path.join("value"))
+        create_dir(&self.path.join("value"))
             .and_then(|()| replace_file(&barrier, BARRIER_TEXT.as_bytes()))
             .map_err(Error::file("write", barrier))
     }

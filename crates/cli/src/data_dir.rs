@@ -36,7 +36,7 @@ impl DirLock {
             let path = path.to_owned();
             move |cause| DirLockError::File { action, path, cause }
         };
-        fs::DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(file_error("create", dir))?;
+        create_dir(dir).map_err(file_error("create", dir))?;
         let path = dir.join(".lock");
         let mut options = OpenOptions::new();
         options.create(true).truncate(false).write(true).mode(0o600);
@@ -80,6 +80,18 @@ impl ReadLock {
 /// Returns the name of this machine.
 pub fn hostname() -> io::Result<String> {
     fs::read_to_string("/proc/sys/kernel/hostname").map(|name| name.trim().to_owned())
+}
+
+/// Creates a directory and its missing parents durably, with mode 0700.
+///
+/// # Errors
+/// When the file system fails.
+pub fn create_dir(dir: &Path) -> io::Result<()> {
+    let missing: Vec<&Path> =
+        dir.ancestors().take_while(|dir| !dir.as_os_str().is_empty() && !dir.exists()).collect();
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
+    // The name of a directory is in its parent. Without it, a power failure loses all files below.
+    missing.into_iter().try_for_each(|dir| File::open(dir.join(".."))?.sync_all())
 }
 
 /// Replaces a file, with mode 0600. After a crash, the file has either its old or its new content. When this

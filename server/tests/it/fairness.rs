@@ -13,7 +13,7 @@ use binlog_testkit::{FakeCluster, Process};
 use binlog_types::{JobId, SchemaVersion, TableId};
 use tokio::time::timeout;
 
-use crate::harness::{Client, Root, prewrite, text};
+use crate::harness::{Client, Root, text};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -57,39 +57,6 @@ async fn idle_connections_do_not_block_new_clients() {
         }
     }
     drop(silent);
-    assert!(pump.stop(PATIENCE).unwrap().success());
-}
-
-/// While the disk hangs, TiDB checks whether the pump works again. The check must fail.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_ping_fails_while_the_disk_hangs() {
-    let root = Root::new();
-    let (library, hang) = (root.0.path().join("hang.so"), root.0.path().join("hang"));
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/hang.c");
-    let mut cc = std::process::Command::new("cc");
-    cc.args(["-shared", "-fPIC", "-O1", "-Wall", "-Werror", "-o"]).arg(&library).arg(source);
-    assert!(cc.status().unwrap().success(), "{cc:?}");
-    let addr = format!("127.0.0.1:{}", binlog_testkit::free_port());
-    let (cluster, data) = (text(&root.cluster_dir()), text(&root.data_dir()));
-    let args = ["-addr", &addr, "-cluster-dir", &cluster, "-data-dir", &data];
-    let env = [("LD_PRELOAD", &*text(&library)), ("HANG", &*text(&hang))];
-    let mut pump = Process::start_with_env(env!("CARGO_BIN_EXE_pump"), args, &env).unwrap();
-    pump.wait_for_output("pump is online", PATIENCE).unwrap();
-    let mut tidb = Client::connect(&addr).await;
-    tidb.write(bytes::Bytes::new()).await.unwrap();
-    let p = prewrite(tidb.ts().await, 1, 10);
-
-    fs::write(&hang, "").unwrap();
-    let (mut one, mut other) = (tidb.clone(), tidb.clone());
-    let ping = tokio::spawn(async move { timeout(PATIENCE, one.write(bytes::Bytes::new())).await });
-    let mut written = tokio::spawn(async move { other.send(&p).await });
-    let status = ping.await.unwrap().expect("no answer").unwrap_err();
-    assert!(status.message().contains("the pump's disk does not answer"), "{status}");
-    assert!(timeout(Duration::from_millis(10), &mut written).await.is_err(), "acknowledged without a sync");
-
-    fs::remove_file(&hang).unwrap();
-    written.await.unwrap().unwrap();
-    tidb.write(bytes::Bytes::new()).await.unwrap();
     assert!(pump.stop(PATIENCE).unwrap().success());
 }
 

@@ -6,6 +6,7 @@ mod commands;
 mod contract;
 mod crash;
 mod disk;
+mod disk_faults;
 mod fairness;
 mod gaps;
 mod harness;
