@@ -7,7 +7,7 @@ use std::path::Path;
 use binlog_types::CommitTs;
 
 use crate::record::{CHECKSUM_LEN, HEADER_LEN};
-use crate::tail::{Record, check_record, next_record};
+use crate::tail::{Record, check_record, is_interrupted, next_record};
 
 /// What [`CheckedRecords::advance`] has found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,8 +23,8 @@ pub enum CheckedRecord {
     Damaged {
         /// Where the damage begins.
         offset: u64,
-        /// No intact record follows.
-        is_last: bool,
+        /// A crash has interrupted the write of the last record. Nothing follows it.
+        is_interrupted: bool,
     },
 }
 
@@ -73,8 +73,10 @@ impl CheckedRecords {
             }
             Record::Damaged(_) => {
                 self.next_offset = next_record(reader.get_ref(), offset + 1)?.unwrap_or(self.file_len);
+                let is_interrupted =
+                    self.next_offset == self.file_len && is_interrupted(reader.get_ref(), offset)?;
                 self.payload_end = reader.seek(SeekFrom::Start(self.next_offset))?;
-                CheckedRecord::Damaged { offset, is_last: self.next_offset == self.file_len }
+                CheckedRecord::Damaged { offset, is_interrupted }
             }
         }))
     }

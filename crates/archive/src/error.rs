@@ -124,7 +124,7 @@ pub enum CorruptRecord {
         /// The first four bytes.
         found: u32,
     },
-    /// The length is too large for a record.
+    /// The length is too large for a record, or for the complete record at the end of the file.
     #[error("its length cannot be {length} bytes")]
     Length {
         /// The length in the file.

@@ -116,15 +116,27 @@ impl<R: Read> RecordReader<R> {
         let whole = HEADER_LEN + length as usize + CHECKSUM_LEN;
         let have = if whole <= MAX_BUFFERED_RECORD { self.fill(whole)? } else { self.spool(whole)? };
         if have < whole {
-            return Err(torn(have));
+            // The length is wrong if the rest of the file is a complete record. A writer corrects the highest length later.
+            let rest = have.saturating_sub(HEADER_LEN + CHECKSUM_LEN) as u64;
+            let is_complete = length < MAX_PAYLOAD && rest > 0 && self.check_payload(rest).is_ok();
+            return Err(if is_complete {
+                ReadError::Corrupt(CorruptRecord::Length { length })
+            } else {
+                torn(have)
+            });
         }
+        Ok(Some((length as usize, self.check_payload(length)?)))
+    }
+
+    /// Checks the payload of the next record, and returns its checksum.
+    fn check_payload(&self, length: u64) -> Result<u32, ReadError> {
         let mut rest = self.bytes_after(HEADER_LEN);
         let mut payload = crc32c::Crc32cReader::new(rest.by_ref().take(length));
         io::copy(&mut payload, &mut io::sink())?;
         let (computed, mut stored) = (payload.crc32c(), [0; CHECKSUM_LEN]);
         rest.read_exact(&mut stored)?;
         match u32::from_le_bytes(stored) {
-            stored if stored == computed => Ok(Some((length as usize, stored))),
+            stored if stored == computed => Ok(stored),
             stored => Err(ReadError::Corrupt(CorruptRecord::Checksum { stored, computed })),
         }
     }
@@ -298,7 +310,7 @@ mod tests {
         assert!(matches!(flipped(11), CorruptRecord::Length { .. }));
         assert!(matches!(flipped(13), CorruptRecord::Checksum { .. }));
         // A huge length must not cause a huge allocation.
-        assert!(matches!(flipped(6), CorruptRecord::Torn { .. }));
+        assert!(matches!(flipped(6), CorruptRecord::Length { .. }));
     }
 
     #[test]

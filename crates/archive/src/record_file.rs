@@ -78,7 +78,8 @@ impl RecordFile {
     pub fn sync(&mut self) -> io::Result<()> {
         if self.synced < self.complete {
             self.write_through(self.complete)?;
-            self.file.sync_data()?;
+            // After a failed sync, Linux keeps the bytes in memory but never writes them. The next start must not find them.
+            self.file.sync_data().inspect_err(|_| drop(self.file.set_len(self.synced)))?;
             self.synced = self.complete;
         }
         Ok(())

@@ -9,6 +9,7 @@ use std::path::Path;
 use binlog_types::CommitTs;
 use prost::encoding::decode_varint;
 
+use crate::CorruptRecord;
 use crate::record::{CHECKSUM_LEN, HEADER_LEN, MAGIC, ReadError, RecordReader};
 
 /// The type and the commit_ts are the first fields of a payload, and take at most this many bytes.
@@ -108,25 +109,54 @@ pub(crate) fn check_record(reader: &mut impl Read, available: u64) -> io::Result
     let mut payload = crc32c::Crc32cReader::new(reader.take(length));
     let mut first_fields = Vec::new();
     payload.by_ref().take(FIRST_FIELDS_LEN).read_to_end(&mut first_fields)?;
-    let commit_ts = match first_fields.as_slice() {
-        [0x08, _, 0x10, rest @ ..] => {
-            // A power failure can leave zeros in the middle of the number, which make it end early.
-            let is_whole = rest.iter().find(|byte| **byte < 0x80).is_some_and(|last| *last != 0);
-            decode_varint(&mut &*rest).ok().filter(|_| is_whole).map(CommitTs::new)
-        }
-        _ => None,
-    };
-    if magic != MAGIC || length > available - overhead {
+    let commit_ts = parse_commit_ts(&first_fields);
+    // Zeros after the magic number look like an empty record with the right checksum.
+    if magic != MAGIC || length == 0 || length > available - overhead {
         return Ok(Record::Damaged(commit_ts));
     }
     io::copy(&mut payload, &mut io::sink())?;
-    let checksum = payload.crc32c();
-    if checksum != u32::from_le_bytes(read_array(reader)?) {
-        return Ok(Record::Damaged(commit_ts));
+    let difference = payload.crc32c() ^ u32::from_le_bytes(read_array(reader)?);
+    if difference != 0 {
+        // A wrong commit_ts could make a synced record look like the remains of a crash.
+        let corrected = correct_bit(&first_fields, length, difference);
+        return Ok(Record::Damaged(corrected.map_or(commit_ts, |fields| parse_commit_ts(&fields))));
     }
     let commit_ts =
         commit_ts.ok_or_else(|| io::Error::other("it has a record that no drainer has written"))?;
     Ok(Record::Intact { commit_ts, len: length + overhead })
+}
+
+fn parse_commit_ts(first_fields: &[u8]) -> Option<CommitTs> {
+    let [0x08, _, 0x10, rest @ ..] = first_fields else { return None };
+    // A power failure can leave zeros in the middle of the number, which make it end early.
+    let is_whole = rest.iter().find(|byte| **byte < 0x80).is_some_and(|last| *last != 0);
+    decode_varint(&mut &*rest).ok().filter(|_| is_whole).map(CommitTs::new)
+}
+
+/// Corrects the first bytes of a payload of `length` bytes, if one flipped bit in them explains the `difference` between
+/// its computed and its stored checksum.
+fn correct_bit(first: &[u8], length: u64, difference: u32) -> Option<Vec<u8>> {
+    let (checksum, rest_len) = (crc32c::crc32c(first), length as usize - first.len());
+    (0..8 * first.len()).find_map(|bit| {
+        let mut corrected = first.to_vec();
+        corrected[bit / 8] ^= 1 << (bit % 8);
+        // The effect of a bit on the checksum depends only on how many bytes follow.
+        let effect = crc32c::crc32c_combine(checksum ^ crc32c::crc32c(&corrected), 0, rest_len);
+        (effect == difference).then_some(corrected)
+    })
+}
+
+/// Whether the bytes from `offset` to the end of the file are a record that a crash has interrupted: its end is missing, or
+/// has only zeros.
+pub(crate) fn is_interrupted(mut file: &File, offset: u64) -> io::Result<bool> {
+    let mut end = [0; CHECKSUM_LEN];
+    file.read_at(&mut end, file.metadata()?.len().saturating_sub(CHECKSUM_LEN as u64).max(offset))?;
+    file.seek(SeekFrom::Start(offset))?;
+    match RecordReader::new(file, std::env::temp_dir()).read() {
+        Err(ReadError::Io(error)) => Err(error),
+        Err(ReadError::Corrupt(CorruptRecord::Torn { .. })) => Ok(true),
+        _ => Ok(end == [0; CHECKSUM_LEN]),
+    }
 }
 
 fn read_array<const N: usize>(reader: &mut impl Read) -> io::Result<[u8; N]> {

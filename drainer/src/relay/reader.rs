@@ -130,7 +130,7 @@ impl Reader {
                     return self.damage.take().map_or(Ok(Some(end)), Err);
                 }
                 // A crash has interrupted the last write. So the sink has not got these events.
-                Some(CheckedRecord::Damaged { is_last: true, .. }) if self.files.len() == 0 => {}
+                Some(CheckedRecord::Damaged { is_interrupted: true, .. }) if self.files.len() == 0 => {}
                 Some(CheckedRecord::Damaged { offset, .. }) => {
                     let (path, through) = (path.clone(), self.complete.commit_ts);
                     self.damage.get_or_insert(RelayError::Damaged { path, offset, through });

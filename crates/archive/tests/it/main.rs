@@ -5,6 +5,7 @@
 mod bucket;
 mod bucket_writer;
 mod details;
+mod flipped_bits;
 mod fuzz;
 mod text_schema;
 mod writer;

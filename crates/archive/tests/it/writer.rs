@@ -116,14 +116,17 @@ proptest! {
 }
 
 #[test]
-fn zeros_in_a_commit_ts_do_not_make_the_record_look_old() {
-    let (dir, checkpoint) = (tempfile::tempdir().unwrap(), 1 << 58);
-    let mut damaged = ddl(checkpoint + 1);
-    damaged[18..].fill(0);
-    file(dir.path(), 0, &[ddl(checkpoint), damaged, ddl(checkpoint + 2)]);
-    let writer = Writer::open(options(dir.path(), u64::MAX), Some(CommitTs::new(checkpoint as u64))).unwrap();
-    assert_eq!(writer.last_existing(), Some(CommitTs::new(checkpoint as u64)));
-    assert!(matches!(read(dir.path(), all()), (commits, None) if commits.len() == 1));
+fn zeros_in_a_header_or_a_commit_ts_do_not_make_the_record_look_intact_or_old() {
+    for first_zero in 0..25 {
+        let (dir, checkpoint) = (tempfile::tempdir().unwrap(), 1 << 58);
+        let mut damaged = ddl(checkpoint + 1);
+        damaged[first_zero..].fill(0);
+        file(dir.path(), 0, &[ddl(checkpoint), damaged, ddl(checkpoint + 2)]);
+        let writer =
+            Writer::open(options(dir.path(), u64::MAX), Some(CommitTs::new(checkpoint as u64))).unwrap();
+        assert_eq!(writer.last_existing(), Some(CommitTs::new(checkpoint as u64)));
+        assert!(matches!(read(dir.path(), all()), (commits, None) if commits.len() == 1));
+    }
 }
 
 #[test]
