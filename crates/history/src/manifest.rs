@@ -1,6 +1,7 @@
 //! The manifest of an archive: everything that a reader must know before it reads records.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 use binlog_bucket::Bucket;
 use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, SchemaVersion, Ts};
@@ -56,21 +57,23 @@ impl Manifest {
     pub(crate) fn read(bucket: &Bucket, name: Name) -> Result<Self, Error> {
         let name = name.to_string();
         let bytes = bucket.read(&name)?;
-        let damaged = |error| {
+        let damaged = |error: &dyn Display| {
             let problem = format!("{error}. If you move this manifest away, the one before it counts");
             Error::unusable(bucket, &name, problem)
         };
-        let OnlyFormat { format } = serde_json::from_slice(&bytes).map_err(damaged)?;
+        binlog_checksum::verify(&bytes).map_err(|error| damaged(&error))?;
+        let OnlyFormat { format } = serde_json::from_slice(&bytes).map_err(|error| damaged(&error))?;
         if format > FORMAT {
             let problem =
                 format!("it has format {format}, this version reads up to {FORMAT}: use the newer version");
             return Err(Error::unusable(bucket, &name, problem));
         }
-        serde_json::from_slice(&bytes).map_err(damaged)
+        serde_json::from_slice(&bytes).map_err(|error| damaged(&error))
     }
 
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
-        serde_json::to_vec_pretty(self).expect("a manifest has only texts as keys")
+        let text = serde_json::to_string_pretty(self).expect("a manifest has only texts as keys");
+        binlog_checksum::add_to_json(&text).into_bytes()
     }
 
     /// Adds gaps, and forgets those before the range.

@@ -1,9 +1,13 @@
 //! Objects that are damaged, missing or foreign.
 
 use std::fs;
+use std::path::Path;
 
-use binlog_history::Error;
-use binlog_types::CommitTs;
+use binlog_history::{Error, History};
+use binlog_testdisk::{bits, flip_bit, rounds, seed};
+use binlog_types::{CommitTs, Range};
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
 
 use crate::pump::{ALL, Pump, hour, read};
 
@@ -70,4 +74,43 @@ fn a_running_pump_notices_a_removed_segment() {
     fs::remove_file(&pump.objects("sst")[1]).unwrap();
     archiver.clean_up().unwrap();
     assert!(pump.history.snapshot().first_gap(ALL, |_| false).unwrap().range.contains(hour(2)));
+}
+
+#[test]
+fn a_flipped_bit_in_any_object_never_changes_a_result() {
+    let (pump, mut random) = (three_segments(), StdRng::seed_from_u64(seed()));
+    let facts = |archive: &History| {
+        format!("{:?}", (read(archive, ALL).ok(), archive.snapshot().gaps(), archive.store().origin()))
+    };
+    let intact = facts(&pump.archive_alone().unwrap());
+    let (segment, manifest) = (pump.objects("sst").remove(1), pump.objects("json").pop().unwrap());
+    let name = |path: &Path| path.file_name().unwrap().to_str().unwrap().to_owned();
+    for (object, count) in [(segment.clone(), 10), (manifest, 40), (pump.objects("gz").pop().unwrap(), 4)] {
+        for _ in 0..rounds(count) {
+            let bit = random.random_range(0..bits(&object));
+            flip_bit(&object, bit);
+            let place = format!("bit {bit} of {}", name(&object));
+            match pump.archive_alone().map(|archive| (read(&archive, ALL), archive)) {
+                Ok((Ok(_), archive)) => assert_eq!(facts(&archive), intact, "{place}"),
+                Ok((Err(error), archive)) => {
+                    // The name of a segment is its range.
+                    assert!(
+                        error.is_damage() && error.to_string().contains(&name(&segment)),
+                        "{place}: {error}"
+                    );
+                    for other in [
+                        Range { through: hour(1), ..ALL },
+                        Range { after: hour(3).ts().prev().into(), ..ALL },
+                    ] {
+                        assert_eq!(read(&archive, other).unwrap(), pump.written(other), "{place}");
+                    }
+                }
+                Err(error) => assert!(
+                    object != segment && error.to_string().contains(&name(&object)),
+                    "{place}: {error}"
+                ),
+            }
+            flip_bit(&object, bit);
+        }
+    }
 }
