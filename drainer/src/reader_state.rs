@@ -84,7 +84,10 @@ impl FileContent {
             ))
         };
         let content: FileContent = match fs::read(path) {
-            Ok(bytes) => serde_json::from_slice(&bytes).map_err(|e| unreadable(e.to_string()))?,
+            Ok(bytes) => {
+                binlog_checksum::verify(&bytes).map_err(|e| unreadable(e.to_string()))?;
+                serde_json::from_slice(&bytes).map_err(|e| unreadable(e.to_string()))?
+            }
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => FileContent::default(),
             Err(error) => return Err(Error::file("read", path)(error)),
         };
@@ -222,8 +225,9 @@ impl ReaderStateFile {
         let _guard = self.write_lock.lock();
         let mut new_content = self.content.lock().clone();
         change(&mut new_content);
-        let bytes = serde_json::to_vec_pretty(&new_content).map_err(|e| e.to_string())?;
-        replace_file(&self.path, &bytes).map_err(|e| format!("cannot write {}: {e}", self.path.display()))?;
+        let text = serde_json::to_string_pretty(&new_content).map_err(|e| e.to_string())?;
+        replace_file(&self.path, binlog_checksum::add_to_json(&text).as_bytes())
+            .map_err(|e| format!("cannot write {}: {e}", self.path.display()))?;
         *self.content.lock() = new_content;
         Ok(())
     }
@@ -352,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_of_an_earlier_version_is_read_and_keeps_its_form() {
+    fn a_file_of_an_earlier_version_is_read_and_gets_a_checksum() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("pumps.json");
         let text = r#"{
@@ -385,7 +389,17 @@ mod tests {
         let pump = NodeId::new("host:8250").unwrap();
         assert!(state_file.accept_gap(&pump, &Gap { range, reason: GapReason::Purged }).unwrap());
         state_file.change(|_| {}).unwrap();
-        assert_eq!(fs::read_to_string(&path).unwrap(), text);
+        assert_eq!(fs::read_to_string(&path).unwrap(), binlog_checksum::add_to_json(text));
+        // A flipped bit must not skip another transaction, or accept another gap.
+        let intact = format!("{:?}", FileContent::read(&path).unwrap());
+        for bit in 0..binlog_testdisk::bits(&path) {
+            binlog_testdisk::flip_bit(&path, bit);
+            assert!(
+                FileContent::read(&path).ok().is_none_or(|found| format!("{found:?}") == intact),
+                "bit {bit}"
+            );
+            binlog_testdisk::flip_bit(&path, bit);
+        }
     }
 
     #[test]

@@ -200,6 +200,14 @@ pub enum Error {
         /// The cause.
         source: std::io::Error,
     },
+    /// A savepoint file does not match its checksum.
+    #[error("savepoint {path}: {mismatch}")]
+    ChangedSavepoint {
+        /// The file.
+        path: PathBuf,
+        /// What to do.
+        mismatch: binlog_checksum::Mismatch,
+    },
     /// The contents of a savepoint file are not a checkpoint.
     #[error("savepoint {path}, line {line}: {reason}")]
     InvalidSavepoint {

@@ -18,6 +18,8 @@ use crate::{Checkpoint, Error};
 /// The size at which the next file begins, as in the Go version.
 const MAX_FILE_BYTES: u64 = 512 << 20;
 const RETENTION_CHECK_INTERVAL: Duration = Duration::from_secs(3600);
+const NO_CHECKPOINT: Checkpoint =
+    Checkpoint { commit_ts: CommitTs::ZERO, schema_version: SchemaVersion(0), consistent: false };
 
 /// A directory of binlog files.
 #[derive(Clone, Debug)]
@@ -48,12 +50,19 @@ pub(crate) struct FileSink {
 impl FileSink {
     pub(crate) async fn open(destination: FileDestination) -> Result<Self, Error> {
         let open = move || {
-            let saved = FileCheckpoint::new(&destination.savepoint).load()?;
+            let savepoint = FileCheckpoint::new(&destination.savepoint);
+            let saved = savepoint.load()?;
             let (dir, zone, clock) = (destination.dir.clone(), TimeZone::system(), SystemClock::handle());
             let options = WriterOptions { dir, max_file_bytes: MAX_FILE_BYTES, zone, clock };
-            let saved_through = saved.map(|checkpoint| checkpoint.commit_ts);
+            // A savepoint with the commit_ts 0 is no checkpoint, but it shows that no record was synced.
+            let at_zero = destination.savepoint.exists().then_some(CommitTs::ZERO);
+            let saved_through = saved.map(|checkpoint| checkpoint.commit_ts).or(at_zero);
             let writer = FileWriter::open(options, destination.upload.clone(), saved_through)?;
             let checkpoint = saved.or_else(|| writer.last_existing().map(checkpoint_without_savepoint));
+            // Without a savepoint, the next start could not tell damage from writes that were never synced.
+            if saved_through.is_none() && destination.upload.is_none() {
+                savepoint.save(&checkpoint.unwrap_or(NO_CHECKPOINT))?;
+            }
             let check_retention_at = Instant::now();
             let ages_path = destination.savepoint.with_file_name(file_ages::FILE_NAME);
             let ages =
@@ -127,9 +136,5 @@ impl FileSink {
 /// Continues at the last record. Any later start would leave a gap in the files that no reader could notice.
 fn checkpoint_without_savepoint(last_record: CommitTs) -> Checkpoint {
     tracing::warn!(%last_record, "the savepoint is missing; continuing after the last record of the binlog files");
-    Checkpoint {
-        commit_ts: last_record.ts().prev().into(),
-        schema_version: SchemaVersion(0),
-        consistent: false,
-    }
+    Checkpoint { commit_ts: last_record.ts().prev().into(), ..NO_CHECKPOINT }
 }

@@ -41,7 +41,11 @@ impl Coverage {
     /// `None`: there is no file. The Go version writes none.
     pub(super) fn load(dir: &Path) -> Result<Option<Self>, RelayError> {
         let path = dir.join(FILE_NAME);
-        match fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
+        let parse = |bytes: Vec<u8>| {
+            binlog_checksum::verify(&bytes).map_err(io::Error::other)?;
+            Ok(serde_json::from_slice(&bytes)?)
+        };
+        match fs::read(&path).and_then(parse) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             result => result.map(Some).map_err(RelayError::file("read", &path)),
         }
@@ -49,7 +53,8 @@ impl Coverage {
 
     pub(super) fn save(&self, dir: &Path) -> Result<(), RelayError> {
         let path = dir.join(FILE_NAME);
-        let bytes = serde_json::to_vec(self).map_err(io::Error::from);
-        bytes.and_then(|bytes| replace_file(&path, &bytes)).map_err(RelayError::file("write", &path))
+        let text = serde_json::to_string_pretty(self).map_err(io::Error::from);
+        text.and_then(|text| replace_file(&path, binlog_checksum::add_to_json(&text).as_bytes()))
+            .map_err(RelayError::file("write", &path))
     }
 }

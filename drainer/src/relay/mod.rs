@@ -12,6 +12,8 @@
 
 mod blocking;
 mod coverage;
+#[cfg(test)]
+mod disk_tests;
 mod error;
 mod reader;
 mod recovery;

@@ -24,10 +24,10 @@ use super::{Reader, Ready, RelayError, Start, Writer};
 use crate::fuzz::drive;
 
 const NOW: u64 = 1000;
-const ONE_FILE: u64 = u64::MAX;
+pub(super) const ONE_FILE: u64 = u64::MAX;
 const A_FILE_A_RECORD: u64 = 1;
 
-fn ts(raw: u64) -> CommitTs {
+pub(super) fn ts(raw: u64) -> CommitTs {
     CommitTs::new(raw)
 }
 
@@ -47,7 +47,7 @@ fn chunk(commit_ts: u64, before: u64, through: Option<u64>) -> Event {
     })
 }
 
-fn txn(commit_ts: u64) -> Event {
+pub(super) fn txn(commit_ts: u64) -> Event {
     chunk(commit_ts, 0, None)
 }
 
@@ -67,11 +67,11 @@ fn ddl(commit_ts: u64, early_index_drop: bool) -> Event {
     })
 }
 
-fn checkpoint(commit_ts: u64, consistent: bool) -> Checkpoint {
+pub(super) fn checkpoint(commit_ts: u64, consistent: bool) -> Checkpoint {
     Checkpoint { commit_ts: ts(commit_ts), schema_version: SchemaVersion(1), consistent }
 }
 
-fn try_open(
+pub(super) fn try_open(
     dir: &Path,
     max_file_bytes: u64,
     checkpoint: Checkpoint,
@@ -91,7 +91,7 @@ fn try_open(
 }
 
 /// Opens the log of a drainer that has stopped cleanly at 5.
-fn open(dir: &Path, max_file_bytes: u64) -> Writer {
+pub(super) fn open(dir: &Path, max_file_bytes: u64) -> Writer {
     try_open(dir, max_file_bytes, checkpoint(5, true), 1).unwrap()
 }
 
@@ -102,7 +102,7 @@ fn read_all(mut reader: Reader) -> Vec<Event> {
 }
 
 /// Returns what the sink gets.
-fn write(log: &mut Writer, events: &[Event], complete_through: u64) -> Vec<Event> {
+pub(super) fn write(log: &mut Writer, events: &[Event], complete_through: u64) -> Vec<Event> {
     match log.write(events.to_vec(), ts(complete_through)).unwrap() {
         Ready::Events(events) => events,
         Ready::InLog(reader) => read_all(*reader),
@@ -110,11 +110,11 @@ fn write(log: &mut Writer, events: &[Event], complete_through: u64) -> Vec<Event
 }
 
 /// Returns what a recovery applies.
-fn recovered(dir: &Path, checkpoint: u64) -> Result<Vec<Event>, RelayError> {
+pub(super) fn recovered(dir: &Path, checkpoint: u64) -> Result<Vec<Event>, RelayError> {
     Ok(read_all(open_reader(dir, Coverage::load(dir)?, ts(checkpoint))?.0))
 }
 
-fn paths(dir: &Path) -> Vec<PathBuf> {
+pub(super) fn paths(dir: &Path) -> Vec<PathBuf> {
     list_files(dir).unwrap().into_iter().map(|file| file.path).collect()
 }
 

@@ -115,7 +115,8 @@ async fn a_transaction_is_one_message_or_stops_the_drainer() {
         drainer.wait_for(LIMIT, "the checkpoint", |_| savepoint(&site) >= last).unwrap();
         assert!(drainer.stop(LIMIT).unwrap().success());
         let text = std::fs::read_to_string(site.path("data/savepoint")).unwrap();
-        assert_eq!(text, format!("consistent = true\ncommitTS = {}\nschema-version = 2\n", savepoint(&site)));
+        let (keys, _checksum) = text.split_once('#').unwrap();
+        assert_eq!(keys, format!("consistent = true\ncommitTS = {}\nschema-version = 2\n", savepoint(&site)));
         // After a failure, the drainer may repeat a message.
         let mut found = messages(&broker, &topic);
         found.dedup_by(|a, b| a == b && a.0 == small);

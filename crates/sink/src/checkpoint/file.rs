@@ -9,7 +9,7 @@ use binlog_types::{CommitTs, SchemaVersion};
 use crate::Checkpoint;
 use crate::Error;
 
-/// The file `savepoint`, which holds a checkpoint as three TOML keys.
+/// The file `savepoint`, which holds a checkpoint as three TOML keys. The original ignores the comment with the checksum.
 #[derive(Clone, Debug)]
 pub(crate) struct FileCheckpoint {
     path: PathBuf,
@@ -39,12 +39,12 @@ impl FileCheckpoint {
     /// # Errors
     /// If a file operation fails. The old checkpoint then remains.
     pub(crate) fn save(&self, checkpoint: &Checkpoint) -> Result<(), Error> {
-        let text = format!(
+        let text = binlog_checksum::add_to_toml(&format!(
             "consistent = {}\ncommitTS = {}\nschema-version = {}\n",
             checkpoint.consistent,
             checkpoint.commit_ts.as_i64(),
             checkpoint.schema_version
-        );
+        ));
         let mut temporary = self.path.clone().into_os_string();
         temporary.push(".tmp");
         let directory = self.path.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
@@ -60,6 +60,8 @@ impl FileCheckpoint {
 
     fn parse(&self, text: &str) -> Result<Option<Checkpoint>, Error> {
         let invalid = |line, reason| Error::InvalidSavepoint { path: self.path.clone(), line, reason };
+        binlog_checksum::verify(text.as_bytes())
+            .map_err(|mismatch| Error::ChangedSavepoint { path: self.path.clone(), mismatch })?;
         let mut commit_ts = None;
         let mut schema_version = 0;
         let mut consistent = false;
@@ -120,11 +122,39 @@ mod tests {
         };
         file.save(&first).unwrap();
         let text = fs::read_to_string(folder.path().join("savepoint")).unwrap();
-        assert_eq!(text, "consistent = false\ncommitTS = 470641\nschema-version = 58\n");
+        let (keys, comment) = text.split_once('#').unwrap();
+        assert_eq!(
+            (keys, comment.lines().count()),
+            ("consistent = false\ncommitTS = 470641\nschema-version = 58\n", 1)
+        );
         let last = Checkpoint { commit_ts: CommitTs::new(470_642), consistent: true, ..first };
         file.save(&last).unwrap();
         assert_eq!(file.load().unwrap(), Some(last));
         assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn no_flipped_bit_moves_the_checkpoint_but_an_operator_can() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("savepoint");
+        let file = FileCheckpoint::new(&path);
+        let saved = Checkpoint {
+            commit_ts: CommitTs::new(470_641),
+            schema_version: SchemaVersion(58),
+            consistent: true,
+        };
+        file.save(&saved).unwrap();
+        let text = fs::read_to_string(&path).unwrap();
+        for bit in 0..binlog_testdisk::bits(&path) {
+            binlog_testdisk::flip_bit(&path, bit);
+            assert!(file.load().ok().is_none_or(|loaded| loaded == Some(saved)), "bit {bit}");
+            binlog_testdisk::flip_bit(&path, bit);
+        }
+        let edited = text.replace("470641", "7");
+        fs::write(&path, &edited).unwrap();
+        assert!(file.load().unwrap_err().to_string().contains("delete the line with the checksum"));
+        fs::write(&path, edited.split_once('#').unwrap().0).unwrap();
+        assert_eq!(file.load().unwrap(), Some(Checkpoint { commit_ts: CommitTs::new(7), ..saved }));
     }
 
     #[test]
