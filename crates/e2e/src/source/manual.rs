@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use binlog_catalog::encode::{delete_row, insert_row, prewrite_value, update_row};
+use binlog_catalog::encode::{Mutation, delete_row, insert_row, prewrite_value, update_row};
 use binlog_catalog::meta::{job_type, table_json};
 use binlog_catalog::{Row, Table};
 use binlog_types::{SchemaVersion, TableId};
@@ -32,6 +32,31 @@ impl Source {
         self.run_on(&database, job_type::CREATE_TABLE, &table, id, query).await?;
         self.tables.push(LiveTable::new(&database.name, table));
         Ok(())
+    }
+
+    /// Like [`Source::create`], in a new database that the source then forgets: random steps leave it alone, and
+    /// [`Source::contents`] omits it. Returns the name of the database, and the table.
+    ///
+    /// # Errors
+    /// When a pump refuses a binlog.
+    pub async fn create_untracked(
+        &mut self,
+        build: impl FnOnce(TableId, SchemaVersion) -> Table,
+    ) -> anyhow::Result<(String, Table)> {
+        let tracked = std::mem::take(&mut self.databases);
+        let created = self.create(build).await;
+        self.databases = tracked;
+        created?;
+        let live = self.tables.pop().ok_or_else(|| anyhow::anyhow!("no table"))?;
+        Ok((live.database, live.table))
+    }
+
+    /// Commits changes of a table from [`Source::create_untracked`], in one transaction.
+    ///
+    /// # Errors
+    /// When a pump refuses a binlog.
+    pub async fn commit_untracked(&mut self, table: &Table, changes: Vec<Mutation>) -> anyhow::Result<()> {
+        self.commit_together(vec![prewrite_value(self.version, vec![(table.id, changes)])]).await
     }
 
     /// Inserts, updates and deletes rows in one transaction, so that each handle then has the given row, or

@@ -21,6 +21,7 @@ mod files_into_sqlite;
 mod full_backup;
 mod large_transactions;
 mod live_database;
+mod memory;
 mod monitoring;
 mod object_storage;
 mod original_pumps;
