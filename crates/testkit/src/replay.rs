@@ -40,7 +40,7 @@ struct Step {
     visible: Option<Ts>,
     /// PD has returned this timestamp already. New ones must be higher.
     floor: Ts,
-    /// PD must not return higher timestamps yet: a later prewrite commits directly above this one.
+    /// PD must not return higher timestamps yet: this prewrite or a later one commits directly above.
     ceiling: Option<Ts>,
 }
 
@@ -110,11 +110,11 @@ impl Replayer {
             }
             if !step.is_prewrite {
                 while under_way.next().await.transpose()?.is_some() {}
-                // All earlier prewrites are acknowledged now. Before that, PD must not return timestamps
-                // above their commit_ts.
-                if let Some(cluster) = cluster {
-                    step.apply(cluster);
-                }
+            }
+            // PD must not pass the commit_ts of a prewrite that is under way. But it must reach the start_ts of
+            // this call: a pump deletes a prewrite from the future after two seconds.
+            if let (true, Some(cluster)) = (under_way.is_empty(), cluster) {
+                step.apply(cluster);
             }
             under_way.push(self.send(index));
         }
@@ -176,23 +176,23 @@ fn steps(frames: &[WriteFrame], visible: &[Option<Ts>]) -> anyhow::Result<Vec<St
         .filter(|binlog| binlog.tp() == BinlogType::Commit)
         .map(|binlog| (binlog.start_ts, binlog.commit_ts))
         .collect();
-    // Go backwards to find the lowest commit_ts among the transactions with a later prewrite.
+    // Go backwards to find the lowest commit_ts among the transactions whose prewrite is not acknowledged yet.
     let mut ceilings = vec![None; frames.len()];
     let mut smallest: Option<Ts> = None;
     for (index, binlog) in binlogs.iter().enumerate().rev() {
-        ceilings[index] = smallest.map(Ts::prev);
         if binlog.tp() == BinlogType::Prewrite
             && let Some(commit) = commits.get(&binlog.start_ts)
         {
             smallest = Some(smallest.map_or(ts(*commit), |now| now.min(ts(*commit))));
         }
+        ceilings[index] = smallest.map(Ts::prev);
     }
     let mut floor = Ts::ZERO;
     let steps = binlogs.iter().enumerate().map(|(index, binlog)| {
         floor = floor.max(ts(binlog.start_ts)).max(ts(binlog.commit_ts));
         Step {
             is_prewrite: binlog.tp() == BinlogType::Prewrite,
-            visible: visible[index],
+            visible: visible[index].filter(|_| binlog.tp() != BinlogType::Prewrite),
             floor,
             ceiling: ceilings[index],
         }

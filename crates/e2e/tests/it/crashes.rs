@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use binlog_e2e::System;
-use binlog_testkit::{Comparison, Mariadb, Replayer, assert_same, fixtures};
+use binlog_proto::binlog::{Binlog, BinlogType};
+use binlog_testkit::{Comparison, Mariadb, Replayer, assert_same, fixtures, wait_until};
+use prost::Message as _;
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 
@@ -42,4 +44,22 @@ async fn txn_survives_killed_pumps_and_drainers() {
     system.wait_for_checkpoint(&server, last_commit_ts("txn"), Duration::from_secs(180)).unwrap();
     let end = fixtures::contents("txn", "end").unwrap();
     assert_same(&end, &dump(&server, &schemas("txn")), &Comparison::with_mariadb());
+}
+
+/// On a loaded machine, the restarts of the test above take seconds. Meanwhile the pumps ask about their unresolved
+/// prewrites. If the fake PD is still below such a start_ts, they delete the prewrite.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replay_may_pause_after_a_prewrite() {
+    let mut system = System::start("txn", 1).unwrap();
+    let server = Mariadb::start().unwrap();
+    system.start_drainer(&server).unwrap();
+    let replayer = Replayer::fixture("txn", &system.hosts()).unwrap();
+    let binlog = |index: usize| Binlog::decode(replayer.frames()[index].payload.clone()).unwrap();
+    let (prewrite, commit) = (binlog(10), binlog(11));
+    assert_eq!((prewrite.tp(), commit.tp()), (BinlogType::Prewrite, BinlogType::Commit));
+    replayer.run(0..11, Some(&system.cluster)).await.unwrap();
+    // The second question shows that the pump has dealt with the first answer, and still has the prewrite.
+    assert!(wait_until(Duration::from_secs(60), || system.cluster.calls("MvccGetByKey") >= 2));
+    replayer.run(11..20, Some(&system.cluster)).await.unwrap();
+    system.wait_for_checkpoint(&server, commit.commit_ts as u64, Duration::from_secs(120)).unwrap();
 }
