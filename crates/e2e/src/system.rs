@@ -25,6 +25,7 @@ pub struct System {
     folder: TempDir,
     pumps: Vec<Pump>,
     drainer: Option<Process>,
+    drainer_port: u16,
 }
 
 #[derive(Debug)]
@@ -67,6 +68,7 @@ impl System {
             folder: tempfile::tempdir()?,
             pumps,
             drainer: None,
+            drainer_port: 0,
         };
         for i in 0..system.pumps.len() {
             system.start_pump(i)?;
@@ -227,7 +229,7 @@ impl System {
         ];
         let mut process = Process::start_with_env(program("drainer"), args, &[("TZ", "UTC")])?;
         process.wait_for_port(port, START_TIMEOUT)?;
-        self.drainer = Some(process);
+        (self.drainer, self.drainer_port) = (Some(process), port);
         Ok(())
     }
 
@@ -268,8 +270,27 @@ impl System {
             last >= commit_ts || !drainer.is_running()
         });
         ensure!(drainer.is_running(), "the drainer ended:\n{}", drainer.output());
-        ensure!(done, "the checkpoint stopped at {last}, before {commit_ts}:\n{}", drainer.output());
+        let log = drainer.output();
+        ensure!(
+            done,
+            "the checkpoint stopped at {last}, before {commit_ts}:\n{}the drainer:\n{log}",
+            self.diagnosis()
+        );
         Ok(())
+    }
+
+    /// What the drainer waits for, and the output of the pumps.
+    fn diagnosis(&mut self) -> String {
+        let url = format!("http://127.0.0.1:{}/status", self.drainer_port);
+        let reply = Command::new("curl").args(["-sS", "--max-time", "10", &url]).output();
+        let status = reply.map_or_else(|e| e.to_string().into_bytes(), |r| [r.stdout, r.stderr].concat());
+        let mut text = format!("the drainer's status: {}\n", String::from_utf8_lossy(&status));
+        for (i, pump) in self.pumps.iter_mut().enumerate() {
+            let Some(process) = &mut pump.process else { continue };
+            let state = if process.is_running() { "runs" } else { "has ended" };
+            text += &format!("pump{i} {state}:\n{}", process.output());
+        }
+        text
     }
 
     /// Runs a reparo command on the pumps' binlogs, and waits for its end. `word` is the command; `None`
