@@ -3,7 +3,7 @@
 /// How to continue after a failed statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ErrorClass {
-    /// The statement had no effect (deadlock, lock wait, write conflict). Retry it on the same connection.
+    /// The statement had no effect (deadlock, lock wait, write conflict, full disk). Retry it on the same connection.
     Retry,
     /// The server does not accept writes now: it has become a replica, or is joining its cluster. The statement had
     /// no effect. Retry it on a new connection, which may lead to another server.
@@ -56,6 +56,9 @@ fn classify_mysql_code(code: u32, message: &str) -> ErrorClass {
         1040 | 1203 | 1226 => ErrorClass::Retry,
         // Lock wait timeout, lock table full, deadlock, tables locked, too many concurrent transactions.
         1205 | 1206 | 1213 | 1223 | 1637 => ErrorClass::Retry,
+        // The disk or a tablespace is full. Many other errors carry the system's reason in their text.
+        1021 | 1114 => ErrorClass::Retry,
+        3..=29 | 1004..=1006 | 1026 | 1030 if is_about_full_disk(message) => ErrorClass::Retry,
         // The table definition changed during the statement. A cluster rolled the transaction back.
         1412 | 1615 | 3101 => ErrorClass::Retry,
         // TiDB's code for all errors without their own code. Most often PD or TiKV is unavailable.
@@ -89,6 +92,12 @@ fn classify_mysql_code(code: u32, message: &str) -> ErrorClass {
     }
 }
 
+fn is_about_full_disk(message: &str) -> bool {
+    ["No space left on device", "Disk quota exceeded", "No more room in"]
+        .iter()
+        .any(|text| message.contains(text))
+}
+
 /// `Field … doesn't have a default value`: the statement has no value for a column that only the destination has.
 pub(crate) const NO_DEFAULT_VALUE: u32 = 1364;
 
@@ -119,6 +128,13 @@ mod tests {
             (1047, "Unknown command", ErrorClass::Permanent),
             (1317, "Query execution was interrupted", ErrorClass::ConnectionLost),
             (1153, "Got a packet bigger than 'max_allowed_packet' bytes", ErrorClass::Permanent),
+            (1114, "The table 't' is full", ErrorClass::Retry),
+            (
+                3,
+                "Error writing file './d/v.frm~' (Errcode: 28 \"No space left on device\")",
+                ErrorClass::Retry,
+            ),
+            (3, "Error writing file './d/v.frm~' (Errcode: 13 \"Permission denied\")", ErrorClass::Permanent),
             (1062, "Duplicate entry", ErrorClass::Permanent),
         ] {
             assert_eq!(classify_mysql_code(code, message), class, "{code} {message}");
