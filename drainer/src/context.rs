@@ -50,7 +50,7 @@ pub(crate) struct Context {
     pub(crate) skipped_commits: SkippedCommits,
     /// The last saved checkpoint. 0: none yet.
     checkpoint: AtomicU64,
-    /// The position at which this run started. Used until a checkpoint is saved. 0: not known yet.
+    /// The position at which this run started. Used until a checkpoint is saved. 0: not known yet, or the present.
     start_position: AtomicU64,
     /// Everything at or below this commit_ts is durable in the destination.
     applied_through: AtomicU64,

@@ -48,6 +48,15 @@ pub enum Error {
     /// The destination cannot be opened.
     #[error("cannot open the destination: {0}")]
     DestinationUnavailable(binlog_sink::Error),
+    /// The registry knows a position of this drainer, but the destination has no checkpoint.
+    #[error(
+        "the destination has no checkpoint, but this drainer has replicated up to commit_ts {position}. A start at the present would skip \
+         binlogs. Check that this is the right destination. Then set -initial-commit-ts to the commit_ts up to which it has the data"
+    )]
+    CheckpointLost {
+        /// The position in the registry.
+        position: CommitTs,
+    },
     /// The destination refused a change.
     #[error("cannot apply the binlogs after commit_ts {after}: {source}")]
     ApplyFailed {
@@ -96,6 +105,7 @@ impl Error {
             | Error::Tls(_)
             | Error::ClusterUnavailable { .. }
             | Error::DestinationUnavailable(_)
+            | Error::CheckpointLost { .. }
             | Error::NotRecovered(_)
             | Error::Metrics(_) => 1,
             Error::Listen { .. }

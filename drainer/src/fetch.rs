@@ -58,7 +58,10 @@ async fn fetch(
             }
         }
     };
-    context.set_start_position(after);
+    // A start at the present enters the registry only as a saved checkpoint. See `registrar::check_first_start`.
+    if context.settings.initial_commit_ts.is_some() {
+        context.set_start_position(after);
+    }
     let members = loop {
         match members {
             Some(members) if !members.is_empty() => break members,

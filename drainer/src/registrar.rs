@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use binlog_cli::hostname;
 use binlog_cluster::{LeaseHolder, NameLease, NodeKind, NodeState, RunningNode};
-use binlog_types::{ClockHandle, NodeId};
+use binlog_types::{ClockHandle, CommitTs, NodeId};
 use tokio_util::sync::CancellationToken;
 
 use crate::Error;
@@ -35,6 +35,18 @@ pub(crate) fn node(id: NodeId, settings: &Settings, cluster: &Cluster, clock: &C
 /// When another process has the name, or the registry cannot be reached.
 pub(crate) async fn claim_name(context: &Context) -> Result<NameLease, binlog_cluster::Error> {
     context.node.claim_name(HEARTBEAT_INTERVAL, context.cluster_now().await?).await
+}
+
+/// Checks that this drainer has not replicated before. Otherwise its checkpoint is lost, and a start at the present
+/// would skip binlogs.
+pub(crate) async fn check_first_start(context: &Context) -> Result<(), Error> {
+    let entry = context.cluster.registry.get(NodeKind::Drainer, context.node.id()).await;
+    match entry.map_err(Error::cluster("read this drainer's entry in the registry"))? {
+        Some(entry) if entry.state != NodeState::Offline && entry.max_commit_ts > 0 => {
+            Err(Error::CheckpointLost { position: CommitTs::new(entry.max_commit_ts.unsigned_abs()) })
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Holds the name until `release` is cancelled. The drainer must not write to the destination after that.

@@ -56,7 +56,8 @@ pub async fn run(config: Config, shutdown: impl Future<Output = ()>) -> Result<(
             match Drainer::start(config.clone()).await {
                 // After a failover, the new server may need some time.
                 Err(Error::DestinationUnavailable(error))
-                    if error.is_retryable() && reopening_since.elapsed() < REOPEN_TIMEOUT =>
+                    if (error.is_retryable() || error.may_have_lost_rows())
+                        && reopening_since.elapsed() < REOPEN_TIMEOUT =>
                 {
                     tracing::warn!(%error, "the destination is not available yet; trying again");
                     tokio::select! {
@@ -381,6 +382,8 @@ async fn open_sink(context: &Context) -> Result<OpenSink, Error> {
     let checkpoint = sink.checkpoint().await.map_err(Error::DestinationUnavailable)?;
     if let Some(checkpoint) = &checkpoint {
         context.set_checkpoint(checkpoint.commit_ts);
+    } else if settings.initial_commit_ts.is_none() && matches!(settings.destination, Output::Database(_)) {
+        registrar::check_first_start(context).await?;
     }
     let relay = open_relay(context, checkpoint).await?;
     // Register before looking for pumps. Then a pump that starts in between finds this drainer and notifies
