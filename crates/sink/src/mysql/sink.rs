@@ -75,7 +75,7 @@ impl MySqlSink {
         if let Some(marks) = options.loopback_marks {
             loopback::create_mark_table(main, marks, options.workers).await?;
         }
-        let instance = main.pin_server().await.map_err(Error::cannot("identify the server"))?;
+        let instance = main.pin_server(options.keep_checkpoint).await?;
         let saved_state =
             if options.keep_checkpoint { Some(SavedState::open(main, &options).await?) } else { None };
         let recycle_bin = open_recycle_bin(main, &server, options.recycle_bin.clone()).await?;
@@ -131,7 +131,6 @@ impl MySqlSink {
             && self.pipeline.unfinished_jobs() == 0
             && self.highest_submitted <= checkpoint.commit_ts;
         let Some(state) = &mut self.saved_state else { return Ok(()) };
-        self.main_connection.check_commits().await.map_err(Error::cannot("save the checkpoint"))?;
         state.save(&mut self.main_connection, checkpoint, equals_source).await
     }
 

@@ -227,8 +227,14 @@ async fn a_restart_of_the_server_is_waited_for() {
                     txn(at, vec![key, insert(&keyless, vec![int(i % 7), int(round)])])
                 })
                 .collect();
+            let destination = crate::support::destination_of(&server);
             let applying = tokio::spawn(async move {
-                sink.apply(events).await.unwrap();
+                // As the drainer does, continue with a new sink if this one has noticed the restart.
+                if let Err(error) = sink.apply(events.clone()).await {
+                    assert!(error.may_have_lost_rows(), "{error}");
+                    sink = binlog_sink::Sink::open(&destination, crate::support::options()).await.unwrap();
+                    sink.apply(events).await.unwrap();
+                }
                 sink
             });
             tokio::time::sleep(std::time::Duration::from_millis(40 + 90 * round as u64)).await;

@@ -63,6 +63,23 @@ async fn a_checkpoint_may_be_on_another_server() {
     assert!(rows.sql("SELECT checkPoint FROM my_binlog.cp").is_err());
 }
 
+/// The copy in the destination corrects the checkpoint only after lost commits.
+#[tokio::test]
+async fn an_operator_may_move_a_checkpoint_on_another_server() {
+    let (rows, elsewhere) = (Mariadb::start().unwrap(), Mariadb::start().unwrap());
+    let options = SinkOptions { checkpoint_destination: Some(mysql(&elsewhere)), ..options() };
+    let destination = destination_of(&rows);
+    for moved in [500, 900] {
+        let mut sink = Sink::open(&destination, options.clone()).await.unwrap();
+        sink.save_checkpoint(checkpoint(700)).await.unwrap();
+        let change =
+            format!("UPDATE tidb_binlog.checkpoint SET checkPoint = REPLACE(checkPoint, 700, {moved})");
+        elsewhere.sql(&change).unwrap();
+        let sink = Sink::open(&destination, options.clone()).await.unwrap();
+        assert_eq!(sink.checkpoint().await.unwrap(), Some(checkpoint(moved)));
+    }
+}
+
 #[tokio::test]
 async fn session_settings_and_loopback_marks_are_applied() {
     for server in SqlServer::both().unwrap() {

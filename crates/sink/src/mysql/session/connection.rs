@@ -38,8 +38,6 @@ pub(crate) struct Connection {
     last_session_id: Option<SessionId>,
     /// The server that each new session must reach. `None`: any server.
     required_server: Option<Arc<ServerInstance>>,
-    /// Refuse a server that may have lost acknowledged rows, because a checkpoint would rely on them.
-    relies_on_commits: bool,
     /// Runs first in each transaction. See [`loopback`](crate::mysql::tables::loopback).
     update_mark_statement: Option<Arc<String>>,
     observer: Option<Arc<dyn StatementObserver>>,
@@ -52,7 +50,6 @@ impl Connection {
             session: None,
             last_session_id: None,
             required_server: None,
-            relies_on_commits: false,
             update_mark_statement: None,
             observer: None,
         }
@@ -70,17 +67,12 @@ impl Connection {
         Connection { required_server, update_mark_statement, observer, ..Self::new(destination) }
     }
 
-    /// Pins the connection to the current server. Reconnecting to any other server fails from now on.
-    pub(crate) async fn pin_server(&mut self) -> sqlx::Result<Arc<ServerInstance>> {
-        let server = Arc::new(ServerInstance::of(self.session().await?).await?);
-        (self.required_server, self.relies_on_commits) = (Some(Arc::clone(&server)), true);
+    /// Pins the connection to the current server. Reconnecting fails from now on if commits may be lost.
+    pub(crate) async fn pin_server(&mut self, has_checkpoint: bool) -> Result<Arc<ServerInstance>, Error> {
+        let identify = async { ServerInstance::of(self.session().await?, has_checkpoint).await };
+        let server = Arc::new(identify.await.map_err(Error::cannot("identify the server"))?);
+        self.required_server = Some(Arc::clone(&server));
         Ok(server)
-    }
-
-    /// Checks that the server still has all acknowledged rows.
-    pub(crate) async fn check_commits(&mut self) -> sqlx::Result<()> {
-        self.execute("DO 0").await?;
-        self.required_server.as_ref().map_or(Ok(()), |server| server.check_commits())
     }
 
     /// See [`MySqlDestination::ddl_time_zone`].
@@ -211,9 +203,6 @@ impl Connection {
             let (mut session, id) = opening::open(&self.destination, self.last_session_id.as_ref()).await?;
             if let Some(server) = &self.required_server {
                 server.check(&mut session).await?;
-                if self.relies_on_commits {
-                    server.check_commits()?;
-                }
             }
             (self.session, self.last_session_id) = (Some(session), Some(id));
         }

@@ -1,12 +1,13 @@
 //! Checks that the destination has not lost acknowledged rows.
 //!
-//! After a failover, the same address may lead to a replica that does not have the last commits. A server that does not
-//! sync each commit may also lose its last commits when it is killed. Then the sink stops, because it does not know
-//! which rows are missing. A new sink continues from the checkpoint that the server has (see
+//! After a failover, the same address may lead to a replica that does not have the last commits. A server that has
+//! restarted may lack them, too: it did not sync them, or it came back from a snapshot of its disk. Then the sink stops,
+//! because it does not know which rows are missing.
+//! A new sink continues from the checkpoint that the server has (see
 //! [`Error::may_have_lost_rows`](crate::Error::may_have_lost_rows)).
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::ops::Range;
 use std::time::Duration;
 
 use sqlx::Row as _;
@@ -16,7 +17,7 @@ use tokio::time::Instant;
 use crate::ddl::dialect::DbKind;
 
 /// How much the computed start time of the same server may vary: servers report their uptime in whole seconds.
-const UPTIME_TOLERANCE: Duration = Duration::from_secs(3);
+const UPTIME_TOLERANCE: Duration = Duration::from_secs(2);
 
 /// The name used for every server of a TiDB cluster, because they all serve the same data.
 const TIDB_NAME: &str = "TiDB";
@@ -26,13 +27,16 @@ const TIDB_NAME: &str = "TiDB";
 struct ServerState {
     /// Name of the server. For a cluster whose servers all have the same rows, the name of the cluster.
     name: String,
-    started: Instant,
+    is_cluster: bool,
+    /// When the server started. The longer its answer took, the wider this is.
+    started: Range<Instant>,
     /// Whether the server syncs each commit.
     syncs_commits: bool,
 }
 
 impl ServerState {
     async fn of(connection: &mut MySqlConnection) -> sqlx::Result<Self> {
+        let asked = Instant::now();
         let mut properties: HashMap<String, String> = HashMap::new();
         for sql in [
             "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('hostname', 'port', 'server_id', 'server_uuid', 'version', \
@@ -46,7 +50,8 @@ impl ServerState {
         }
         let get = |name: &str| properties.get(name).map(String::as_str).unwrap_or_default();
         let cluster_id_variables = ["wsrep_cluster_state_uuid", "group_replication_group_name"];
-        let name = match cluster_id_variables.into_iter().map(get).find(|value| !value.is_empty()) {
+        let cluster_id = cluster_id_variables.into_iter().map(get).find(|value| !value.is_empty());
+        let name = match cluster_id {
             _ if DbKind::of_version(get("version")) == DbKind::TiDb => TIDB_NAME.to_owned(),
             Some(cluster) => cluster.to_owned(),
             None => {
@@ -55,9 +60,10 @@ impl ServerState {
             }
         };
         let uptime = Duration::from_secs(get("uptime").parse().unwrap_or(0));
-        let now = Instant::now();
+        let start_from = |time: Instant| time.checked_sub(uptime).unwrap_or(time);
+        let started = start_from(asked)..start_from(Instant::now()) + UPTIME_TOLERANCE;
         let syncs_commits = !matches!(get("innodb_flush_log_at_trx_commit"), "0" | "2");
-        Ok(ServerState { name, started: now.checked_sub(uptime).unwrap_or(now), syncs_commits })
+        Ok(ServerState { name, is_cluster: cluster_id.is_some(), started, syncs_commits })
     }
 }
 
@@ -66,36 +72,31 @@ impl ServerState {
 pub(crate) struct ServerInstance {
     /// The server's state when the sink was opened.
     initial: ServerState,
-    /// The server has restarted since then, and does not sync each commit.
-    may_have_lost_commits: AtomicBool,
+    /// A new sink can continue from a checkpoint. Without one, stopping costs all the work, so the sink trusts a
+    /// server that syncs each commit.
+    has_checkpoint: bool,
 }
 
 impl ServerInstance {
-    pub(crate) async fn of(connection: &mut MySqlConnection) -> sqlx::Result<Self> {
-        let initial = ServerState::of(connection).await?;
-        Ok(ServerInstance { initial, may_have_lost_commits: AtomicBool::new(false) })
+    pub(crate) async fn of(connection: &mut MySqlConnection, has_checkpoint: bool) -> sqlx::Result<Self> {
+        Ok(ServerInstance { initial: ServerState::of(connection).await?, has_checkpoint })
     }
 
-    /// Checks that a new connection leads to the same server.
+    /// Checks that a new connection leads to a server that has all acknowledged rows. Nothing may be written to any
+    /// other: a row progress or an intent there would claim that the lost rows are applied.
     pub(crate) async fn check(&self, connection: &mut MySqlConnection) -> sqlx::Result<()> {
-        let current = ServerState::of(connection).await?;
-        if current.name != self.initial.name {
-            let reason = format!("{} was replaced by {}", self.initial.name, current.name);
-            return Err(LostCommits::error(reason));
+        let (initial, current) = (&self.initial, ServerState::of(connection).await?);
+        if current.name != initial.name {
+            return Err(LostCommits::error(format!("{} was replaced by {}", initial.name, current.name)));
         }
-        let uptime_lost = current.started.saturating_duration_since(self.initial.started);
-        let syncs_commits = self.initial.syncs_commits && current.syncs_commits;
-        if uptime_lost > UPTIME_TOLERANCE && !syncs_commits && current.name != TIDB_NAME {
-            self.may_have_lost_commits.store(true, Ordering::SeqCst);
-        }
-        Ok(())
-    }
-
-    /// Returns an error if the server may have lost commits. Call this before recording rows as applied.
-    pub(crate) fn check_commits(&self) -> sqlx::Result<()> {
-        if self.may_have_lost_commits.load(Ordering::SeqCst) {
-            let reason = format!("{} restarted, and does not sync each commit", self.initial.name);
-            return Err(LostCommits::error(reason));
+        // An earlier start means another server with the same name. In a cluster, that is normal.
+        let is_other_run = current.started.start > initial.started.end
+            || (current.started.end < initial.started.start && !current.is_cluster);
+        let syncs_commits = initial.syncs_commits && current.syncs_commits;
+        let is_trusted =
+            current.name == TIDB_NAME || (syncs_commits && (current.is_cluster || !self.has_checkpoint));
+        if is_other_run && !is_trusted {
+            return Err(LostCommits::error(format!("{} has restarted", initial.name)));
         }
         Ok(())
     }
@@ -104,7 +105,7 @@ impl ServerInstance {
 /// The server may have lost acknowledged rows.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "the destination may have lost acknowledged rows: {0}. The drainer continues from the checkpoint that the destination has now"
+    "the destination may have lost acknowledged rows: {0}. The next start continues from the checkpoint that the destination has now"
 )]
 pub(crate) struct LostCommits(String);
 

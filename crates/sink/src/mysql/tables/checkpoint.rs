@@ -155,6 +155,19 @@ impl CheckpointTable {
         }
     }
 
+    /// Makes later statements fail if the separate server of the checkpoint table may have lost commits.
+    pub(super) async fn pin_separate_server(&mut self) -> Result<(), Error> {
+        let Some(connection) = &mut self.separate_connection else { return Ok(()) };
+        connection.pin_server(true).await.map(drop)
+    }
+
+    /// Whether the checkpoint differs from its copy in the destination because one of the servers has lost commits.
+    /// Otherwise an operator or another drainer has changed the checkpoint, and it counts.
+    pub(super) fn is_contradicted(&self, checkpoint: CommitTs, copy: CommitTs) -> bool {
+        let last_saved = CommitTs::new(self.last_saved.unwrap_or_default().commit_ts);
+        checkpoint <= last_saved && (copy < checkpoint || copy > last_saved)
+    }
+
     /// Reads the checkpoint. `None`: nothing was applied yet.
     pub(crate) async fn load(&mut self, main: &mut Connection) -> Result<(Option<Checkpoint>, TsMap), Error> {
         self.last_saved =
@@ -236,6 +249,17 @@ impl CheckpointTable {
         let connection = self.separate_connection.as_mut().unwrap_or(main);
         connection.execute(&sql).await.map_err(Error::cannot("save the checkpoint"))?;
         self.last_saved = Some(last_saved);
+        self.replace(main, checkpoint, json).await?;
+        self.save_history(main).await
+    }
+
+    /// Writes only the checkpoint's own row. `json` is its text.
+    pub(super) async fn replace(
+        &mut self,
+        main: &mut Connection,
+        checkpoint: &Checkpoint,
+        json: String,
+    ) -> Result<(), Error> {
         let (table, cluster, new_text) = (self.table.clone(), self.cluster, literal::text(&json));
         let sql = match (&self.topic, &self.stored_text) {
             (Some(topic), old_text) => topic_row::save(&table, topic, old_text.as_deref(), checkpoint),
@@ -264,7 +288,7 @@ impl CheckpointTable {
             }
         }
         self.stored_text = Some(json);
-        self.save_history(main).await
+        Ok(())
     }
 
     async fn save_history(&mut self, main: &mut Connection) -> Result<(), Error> {

@@ -14,10 +14,11 @@ use std::sync::Arc;
 use binlog_types::{CommitTs, StartTs};
 use sqlx::Row as _;
 
-use crate::checkpoint::TsMap;
+use crate::checkpoint::{TsMap, checkpoint_json};
 use crate::ddl::scope::{AppliedBefore, DdlScope};
 use crate::mysql::session::connection::Connection;
 use crate::mysql::tables::checkpoint::CheckpointTable;
+use crate::mysql::tables::checkpoint_copy::CheckpointCopy;
 use crate::mysql::tables::sink_tables::{Intent, SinkTables};
 use crate::position::{RecordId, RowProgress};
 use crate::sql::names::backtick;
@@ -29,6 +30,8 @@ pub(crate) struct SavedState {
     pub(crate) checkpoint: Option<Checkpoint>,
     ts_map: TsMap,
     checkpoint_table: CheckpointTable,
+    /// `None`: the checkpoint table is in the destination.
+    checkpoint_copy: Option<CheckpointCopy>,
     /// The row progress of an earlier run.
     pub(crate) earlier_progress: RowProgress,
     /// The DDLs that an earlier run started after the checkpoint.
@@ -69,9 +72,32 @@ impl SavedState {
         // Statements of an earlier run must not take effect after those of this one.
         let killed = connection.kill_old_statements(&sink_tables.run_comment).await;
         killed.map_err(Error::cannot("end the statements of an earlier run"))?;
-        let (checkpoint, ts_map) = checkpoint_table.load(connection).await?;
-        sink_tables.set_checkpoint_ts(checkpoint.map_or(CommitTs::ZERO, |c| c.commit_ts));
+        checkpoint_table.pin_separate_server().await?;
+        let (mut checkpoint, mut ts_map) = checkpoint_table.load(connection).await?;
         let in_doubt_through = checkpoint_table.in_doubt_through(checkpoint);
+        let checkpoint_copy = options
+            .checkpoint_destination
+            .is_some()
+            .then(|| CheckpointCopy::new(&options.checkpoint_schema, options.cluster_id, &checkpoint_id));
+        if let Some(checkpoint_copy) = &checkpoint_copy
+            && let Some((copy, copied_ts_map)) = checkpoint_copy.load(connection).await?
+            && let Some(stored) = checkpoint
+            && checkpoint_table.is_contradicted(stored.commit_ts, copy.commit_ts)
+        {
+            tracing::warn!(
+                checkpoint = %stored.commit_ts, copy = %copy.commit_ts,
+                "the destination or the server of the checkpoint has lost commits: continuing from the copy of the checkpoint in the destination"
+            );
+            let json = checkpoint_json(&copy, &copied_ts_map);
+            if copy.commit_ts < stored.commit_ts {
+                // Keep the note of the last saved checkpoint. After a crash, a higher checkpoint would look foreign.
+                checkpoint_table.replace(connection, &copy, json).await?;
+            } else {
+                checkpoint_table.save(connection, &copy, &copied_ts_map, in_doubt_through).await?;
+            }
+            (checkpoint, ts_map) = (Some(copy), copied_ts_map);
+        }
+        sink_tables.set_checkpoint_ts(checkpoint.map_or(CommitTs::ZERO, |c| c.commit_ts));
         if let Some(checkpoint) = checkpoint
             && in_doubt_through > checkpoint.commit_ts
         {
@@ -85,6 +111,7 @@ impl SavedState {
             checkpoint,
             ts_map,
             checkpoint_table,
+            checkpoint_copy,
             earlier_progress: RowProgress::default(),
             intents: HashMap::new(),
             applied_before: AppliedBefore::default(),
@@ -150,6 +177,9 @@ impl SavedState {
                 self.ts_map.insert("primary-ts".to_owned(), checkpoint.commit_ts.raw().into());
                 self.ts_map.insert("secondary-ts".to_owned(), destination_ts.into());
             }
+        }
+        if let Some(copy) = &self.checkpoint_copy {
+            copy.save(connection, &checkpoint, &self.ts_map).await?;
         }
         self.checkpoint_table.save(connection, &checkpoint, &self.ts_map, self.in_doubt_through).await?;
         self.checkpoint = Some(checkpoint);

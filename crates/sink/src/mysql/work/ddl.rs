@@ -40,9 +40,7 @@ impl DdlRun {
         if self.earlier_intent.is_none()
             && let Some(sink_tables) = sink_tables
         {
-            // After a crash, the intent means that all earlier rows of these tables are applied. So first check that
-            // the server has lost no commits.
-            connection.check_commits().await.map_err(Error::cannot("record the DDL"))?;
+            // After a crash, the intent means that all earlier rows of these tables are applied.
             sink_tables.save_intent(connection, intent, self.job_id, &self.query, &self.scope).await?;
         }
         for (number, statement) in (0u64..).zip(&self.statements) {
