@@ -14,6 +14,7 @@ mod chaos;
 mod cluster_faults;
 mod common_flags;
 mod crashes;
+mod destination;
 mod equal_commit_ts;
 mod equivalent_flags;
 mod file_output;
