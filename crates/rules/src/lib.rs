@@ -7,6 +7,8 @@ mod error_reference;
 #[cfg(test)]
 mod files;
 #[cfg(test)]
+mod guarantees;
+#[cfg(test)]
 mod imports;
 #[cfg(test)]
 mod links;
