@@ -104,6 +104,8 @@ struct State {
     /// The safe point of each service, and its TTL in seconds. They do not expire.
     safe_points: Mutex<BTreeMap<String, (Ts, i64)>>,
     gc_safe_point: AtomicU64,
+    /// See [`FakeCluster::advertise`].
+    advertised: Mutex<Option<pd::Advertised>>,
     other_members: Mutex<Vec<String>>,
     /// The client URL of the PD leader. Other members refuse requests.
     leader: Mutex<String>,
@@ -221,6 +223,7 @@ impl FakeCluster {
             locks: Mutex::default(),
             safe_points: Mutex::default(),
             gc_safe_point: AtomicU64::new(0),
+            advertised: Mutex::default(),
             other_members: Mutex::default(),
             faults: Mutex::default(),
             calls: Mutex::default(),

@@ -18,8 +18,22 @@ use binlog_types::Ts;
 use futures::{Stream, StreamExt as _};
 use tonic::{Request, Response, Status, Streaming};
 
-use super::State;
 use super::regions::STORES;
+use super::{FakeCluster, State};
+
+/// The URLs that PD tells its clients.
+#[derive(Clone, Debug)]
+pub(super) struct Advertised {
+    pd: String,
+    tikv: String,
+}
+
+impl FakeCluster {
+    /// Makes PD name these URLs for its first member and for TiKV, for clients that come through a relay.
+    pub fn advertise(&self, pd: &str, tikv: &str) {
+        *self.state.advertised.lock() = Some(Advertised { pd: pd.to_owned(), tikv: tikv.to_owned() });
+    }
+}
 
 pub(super) struct PdService {
     pub(super) state: Arc<State>,
@@ -45,9 +59,10 @@ impl PdService {
 
     /// The stores. Those with a change feed have addresses of their own.
     fn stores(&self) -> Vec<Store> {
+        let tikv = self.state.advertised.lock().clone().map_or(self.state.url.clone(), |urls| urls.tikv);
         let urls = match &*self.state.feed.lock() {
             Some(feed) => feed.store_urls.clone(),
-            None => STORES.map(|id| (id, self.state.url.clone())).into(),
+            None => STORES.map(|id| (id, tikv.clone())).into(),
         };
         let store = |(id, url): (u64, String)| Store {
             id,
@@ -81,7 +96,10 @@ impl Pd for PdService {
             members.push(member(&format!("pd{}", n + 2), n as u64 + 2, url));
         }
         let leading = self.state.leader.lock().clone();
-        let leader = members.iter().find(|member| member.client_urls.contains(&leading)).cloned();
+        if let Some(urls) = self.state.advertised.lock().clone() {
+            members[0].client_urls = vec![urls.pd];
+        }
+        let leader = members.iter().find(|member| member.peer_urls.contains(&leading)).cloned();
         Ok(Response::new(GetMembersResponse {
             header: self.ok(),
             members,
