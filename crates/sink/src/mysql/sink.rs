@@ -379,6 +379,7 @@ fn open_pipeline(
     let workers = (0..options.workers).map(|id| {
         let mark = options.loopback_marks.map(|marks| loopback::update_mark_statement(marks, id));
         Connection::for_rows(destination, Arc::clone(instance), mark, options.observer.clone())
+            .of_writer(saved_state.map(|state| Arc::clone(&state.writer)))
     });
     Pipeline::start(workers.collect(), saved_state.map(|state| &state.sink_tables), last_ticket)
 }

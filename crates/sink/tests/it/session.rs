@@ -27,18 +27,46 @@ async fn a_checkpoint_of_another_drainer_is_not_overwritten() {
         let cluster = options().cluster_id;
         server.sql(&format!("INSERT INTO tidb_binlog.checkpoint VALUES ({cluster}, '{row}')")).unwrap();
         let mut first = database.open().await;
-        let mut second = database.open().await;
         assert_eq!(first.checkpoint().await.unwrap(), Some(checkpoint(100)));
         first.save_checkpoint(checkpoint(110)).await.unwrap();
         first.save_checkpoint(checkpoint(110)).await.unwrap();
         let stored = server.sql("SELECT checkPoint FROM tidb_binlog.checkpoint").unwrap();
         assert_eq!(stored.trim(), row.replace("100", "110"));
-        let error = second.save_checkpoint(checkpoint(120)).await.unwrap_err();
-        assert!(matches!(error, Error::CheckpointChanged { .. }), "{error}");
         first.save_checkpoint(checkpoint(130)).await.unwrap();
         let history =
             server.sql("SELECT COUNT(*) FROM tidb_binlog.checkpoint_history WHERE slot >= 0").unwrap();
         assert_eq!(history.trim(), "1", "one a minute");
+        // A drainer of the original does not take over. It just writes.
+        server.sql(&format!("UPDATE tidb_binlog.checkpoint SET checkPoint = '{row}'")).unwrap();
+        let error = first.save_checkpoint(checkpoint(140)).await.unwrap_err();
+        assert!(matches!(error, Error::CheckpointChanged { .. }), "{error}");
+    }
+}
+
+/// The first drainer was suspended or had no PD, and goes on from its old position.
+#[tokio::test]
+async fn an_earlier_sink_writes_nothing_once_a_later_one_has_opened() {
+    for database in Database::servers() {
+        let table = builder(1, "k").column("id", ColumnType::int()).column("v", ColumnType::int());
+        let table = in_db(table.primary_key(&["id"]).build());
+        let set =
+            |at, from, to| txn(at, vec![update(&table, vec![int(1), int(from)], vec![int(1), int(to)])]);
+        let mut first = database.open().await;
+        let row = txn(200, vec![insert(&table, vec![int(1), int(1)])]);
+        first.apply(vec![created(100, &[&table]), row]).await.unwrap();
+        first.save_checkpoint(checkpoint(200)).await.unwrap();
+        // Sinks with another checkpoint do not disturb each other.
+        let other = SinkOptions { checkpoint_schema: "tidb_binlog_other".to_owned(), ..options() };
+        let _other = Sink::open(&database.destination(), other).await.unwrap();
+        first.apply(vec![set(205, 1, 1)]).await.unwrap();
+
+        let mut second = database.open().await;
+        second.apply(vec![set(210, 1, 2), set(220, 2, 3)]).await.unwrap();
+        let error = first.apply(vec![set(210, 1, 2)]).await.unwrap_err().to_string();
+        assert!(error.contains("another process has taken over the destination"), "{error}");
+        second.save_checkpoint(checkpoint(220)).await.unwrap();
+        let Database::Server(server) = &database else { panic!("a server") };
+        assert_eq!(server.sql("SELECT v FROM d.k").unwrap().trim(), "3");
     }
 }
 

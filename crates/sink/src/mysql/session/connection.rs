@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use crate::error_class::{ErrorClass, classify, is_refused_value};
 use crate::mysql::session::opening::{self, SessionId};
 use crate::mysql::session::server_identity::ServerInstance;
+use crate::mysql::session::writer::Writer;
 use crate::sql::literal;
 use crate::{Error, MySqlDestination, NotApplied, StatementKind, StatementObserver};
 
@@ -41,6 +42,8 @@ pub(crate) struct Connection {
     /// Runs first in each transaction. See [`loopback`](crate::mysql::tables::loopback).
     update_mark_statement: Option<Arc<String>>,
     observer: Option<Arc<dyn StatementObserver>>,
+    /// Must admit each new session. `None`: the sink keeps no checkpoint.
+    writer: Option<Arc<Writer>>,
 }
 
 impl Connection {
@@ -52,6 +55,7 @@ impl Connection {
             required_server: None,
             update_mark_statement: None,
             observer: None,
+            writer: None,
         }
     }
 
@@ -73,6 +77,23 @@ impl Connection {
         let server = Arc::new(identify.await.map_err(Error::cannot("identify the server"))?);
         self.required_server = Some(Arc::clone(&server));
         Ok(server)
+    }
+
+    /// Makes this the connection of the only sink that may write. See [`Writer`].
+    pub(crate) async fn take_over(&mut self, table: &str, cluster: u64) -> sqlx::Result<Arc<Writer>> {
+        let mut backoff = Backoff::default();
+        loop {
+            let result = async { Writer::take_over(self.session().await?, table, cluster).await }.await;
+            match self.drop_if_lost(result) {
+                Err(error) if backoff.wait_for_retry(&error).await => {}
+                result => return Ok(Arc::clone(self.writer.insert(Arc::new(result?)))),
+            }
+        }
+    }
+
+    /// Makes this a connection of the sink that has `writer`.
+    pub(crate) fn of_writer(self, writer: Option<Arc<Writer>>) -> Self {
+        Connection { writer, ..self }
     }
 
     /// See [`MySqlDestination::ddl_time_zone`].
@@ -203,6 +224,9 @@ impl Connection {
             let (mut session, id) = opening::open(&self.destination, self.last_session_id.as_ref()).await?;
             if let Some(server) = &self.required_server {
                 server.check(&mut session).await?;
+            }
+            if let Some(writer) = &self.writer {
+                writer.admit(&mut session).await?;
             }
             (self.session, self.last_session_id) = (Some(session), Some(id));
         }

@@ -9,3 +9,4 @@ pub(crate) mod opening;
 pub(crate) mod server;
 pub(crate) mod server_identity;
 pub(crate) mod width;
+pub(crate) mod writer;

@@ -10,7 +10,7 @@ use crate::error_class::server_code;
 use crate::sql::literal;
 
 /// Time limit for opening a session, and for asking the server about another session or ending it.
-const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Settings that every server must accept. The SQL modes have these effects:
 ///

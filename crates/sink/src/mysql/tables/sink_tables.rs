@@ -20,6 +20,8 @@ pub(crate) struct SinkTables {
     pub(crate) progress_table: String,
     /// Quoted name of the intent table.
     pub(crate) intent_table: String,
+    /// Quoted name of the table that names the sink that may write.
+    pub(crate) writer_table: String,
     pub(crate) cluster: ClusterId,
     /// A comment in each row statement. If this run crashes, the next one finds its statements by the comment.
     pub(crate) run_comment: String,
@@ -48,6 +50,7 @@ impl SinkTables {
         SinkTables {
             progress_table: mysql_table(schema, &format!("progress{suffix}")),
             intent_table: mysql_table(schema, &format!("ddl_intent{suffix}")),
+            writer_table: mysql_table(schema, &format!("writer{suffix}")),
             cluster,
             run_comment: format!("/*tidb-binlog {cluster} {schema_word}{suffix}*/"),
             checkpoint_ts: AtomicU64::new(0),

@@ -17,6 +17,7 @@ use sqlx::Row as _;
 use crate::checkpoint::{TsMap, checkpoint_json};
 use crate::ddl::scope::{AppliedBefore, DdlScope};
 use crate::mysql::session::connection::Connection;
+use crate::mysql::session::writer::Writer;
 use crate::mysql::tables::checkpoint::CheckpointTable;
 use crate::mysql::tables::checkpoint_copy::CheckpointCopy;
 use crate::mysql::tables::sink_tables::{Intent, SinkTables};
@@ -27,6 +28,7 @@ use crate::{Checkpoint, Error, SinkOptions};
 #[derive(Debug)]
 pub(crate) struct SavedState {
     pub(crate) sink_tables: Arc<SinkTables>,
+    pub(crate) writer: Arc<Writer>,
     pub(crate) checkpoint: Option<Checkpoint>,
     ts_map: TsMap,
     checkpoint_table: CheckpointTable,
@@ -66,10 +68,16 @@ impl SavedState {
                  primary key(clusterID, commit_ts, start_ts)) default charset utf8mb4",
                 sink_tables.intent_table
             ),
+            format!(
+                "create table if not exists {}(clusterID bigint unsigned primary key, id varchar(64) not null)",
+                sink_tables.writer_table
+            ),
         ] {
             connection.execute(&sql).await.map_err(&sink_error)?;
         }
         // Statements of an earlier run must not take effect after those of this one.
+        let writer = connection.take_over(&sink_tables.writer_table, options.cluster_id.0).await;
+        let writer = writer.map_err(Error::cannot("end the sessions of an earlier run"))?;
         let killed = connection.kill_old_statements(&sink_tables.run_comment).await;
         killed.map_err(Error::cannot("end the statements of an earlier run"))?;
         checkpoint_table.pin_separate_server().await?;
@@ -108,6 +116,7 @@ impl SavedState {
         }
         let mut state = SavedState {
             sink_tables: Arc::new(sink_tables),
+            writer,
             checkpoint,
             ts_map,
             checkpoint_table,

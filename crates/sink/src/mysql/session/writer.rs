@@ -1,0 +1,110 @@
+//! Lets only one sink write for a checkpoint: the one that was opened last.
+//!
+//! An earlier sink may still be alive: its drainer was suspended, or has lost its name while it could not reach PD.
+//! Statements of a killed drainer may also be on their way through the network. Both would change rows that the new sink
+//! has already passed.
+//!
+//! A new sink saves a random id in the destination, and ends the sessions of earlier sinks. It finds them by a named
+//! lock that each session holds. A session takes its lock first, and then compares the id. So it either gets ended, or
+//! sees the new id.
+//!
+//! TiDB and Galera lack cheap named locks. There, a session that is already open goes on.
+
+use sqlx::mysql::{MySqlConnection, MySqlRow};
+use sqlx::{AssertSqlSafe, Row as _};
+
+use crate::ddl::dialect::DbKind;
+use crate::error_class::server_code;
+use crate::mysql::session::opening;
+use crate::sql::literal;
+
+/// Error codes: unknown function, unsupported function, and the general code of proxies.
+const NO_NAMED_LOCKS: [u32; 3] = [1305, 1235, 1105];
+
+/// One sink's right to write.
+#[derive(Debug)]
+pub(crate) struct Writer {
+    /// Quoted name of the table with the id.
+    table: String,
+    cluster: u64,
+    id: String,
+    /// An expression for the start of the locks' names. `None`: the server is TiDB.
+    lock_prefix: Option<String>,
+}
+
+/// A later sink has taken over.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "another process has taken over the destination: it uses the same checkpoint ({0}). Stop one of them, or give each its own checkpoint schema"
+)]
+struct TakenOver(String);
+
+impl Writer {
+    /// Takes over from all earlier sinks that have used `table` for `cluster`.
+    pub(crate) async fn take_over(
+        session: &mut MySqlConnection,
+        table: &str,
+        cluster: u64,
+    ) -> sqlx::Result<Self> {
+        let row = sqlx::raw_sql("SELECT UUID(), VERSION()").fetch_one(&mut *session).await?;
+        let (id, version): (String, String) = (row.try_get_unchecked(0)?, row.try_get_unchecked(1)?);
+        // The name of a lock has at most 64 characters.
+        let prefix =
+            format!("'tidb_binlog ', LEFT(SHA2({}, 256), 24)", literal::text(&format!("{table}{cluster}")));
+        let lock_prefix = (DbKind::of_version(&version) != DbKind::TiDb).then_some(prefix);
+        let writer = Writer { table: table.to_owned(), cluster, id, lock_prefix };
+        writer.take_lock(session).await?;
+        // A sink that was killed at this point must not save its id after ours.
+        writer.end_other_sessions(session).await?;
+        let sql = format!("replace into {table} values({cluster}, {})", literal::text(&writer.id));
+        fetch(session, sql).await?;
+        writer.end_other_sessions(session).await?;
+        Ok(writer)
+    }
+
+    /// Lets a new session write, unless a later sink has taken over.
+    pub(crate) async fn admit(&self, session: &mut MySqlConnection) -> sqlx::Result<()> {
+        self.take_lock(session).await?;
+        let sql = format!("select id from {} where clusterID = {}", self.table, self.cluster);
+        match fetch(session, sql).await?.first() {
+            Some(row) if row.try_get_unchecked::<String, _>(0)? != self.id => {
+                Err(sqlx::Error::Configuration(Box::new(TakenOver(self.table.clone()))))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    async fn take_lock(&self, session: &mut MySqlConnection) -> sqlx::Result<()> {
+        let Some(prefix) = &self.lock_prefix else { return Ok(()) };
+        let sql = format!("SELECT GET_LOCK(CONCAT({prefix}, ' ', CONNECTION_ID()), 0)");
+        fetch_unless_unsupported(session, sql).await.map(drop)
+    }
+
+    async fn end_other_sessions(&self, session: &mut MySqlConnection) -> sqlx::Result<()> {
+        let Some(prefix) = &self.lock_prefix else { return Ok(()) };
+        let sql = format!(
+            "SELECT CAST(ID AS UNSIGNED) FROM information_schema.PROCESSLIST \
+             WHERE ID <> CONNECTION_ID() AND IS_USED_LOCK(CONCAT({prefix}, ' ', ID)) IS NOT NULL"
+        );
+        for row in fetch_unless_unsupported(session, sql).await? {
+            let id = row.try_get::<u64, _>(0)?;
+            tracing::info!(id, "ending a session of an earlier run");
+            opening::end_session(session, id).await;
+        }
+        Ok(())
+    }
+}
+
+async fn fetch(session: &mut MySqlConnection, sql: String) -> sqlx::Result<Vec<MySqlRow>> {
+    let rows = sqlx::raw_sql(AssertSqlSafe(sql)).fetch_all(session);
+    opening::with_timeout(Some(opening::OPEN_TIMEOUT), rows).await
+}
+
+async fn fetch_unless_unsupported(session: &mut MySqlConnection, sql: String) -> sqlx::Result<Vec<MySqlRow>> {
+    match fetch(session, sql).await {
+        Err(error) if server_code(&error).is_some_and(|code| NO_NAMED_LOCKS.contains(&code)) => {
+            Ok(Vec::new())
+        }
+        result => result,
+    }
+}
