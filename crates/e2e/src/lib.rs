@@ -8,5 +8,5 @@ mod system;
 
 pub use programs::program;
 pub use pull::pull_all;
-pub use source::Source;
+pub use source::{Committed, Source, Tidb};
 pub use system::{System, checkpoint, commit_ts_of};

@@ -1,12 +1,10 @@
-//! Sends schema objects and binlogs to the pumps.
+//! Sends schema objects and binlogs to the pumps of an embedded cluster. Tries nothing twice.
 
 use std::path::Path;
 
 use anyhow::{Context as _, ensure};
 use binlog_catalog::Table;
-use binlog_catalog::meta::{
-    JobSpec, enforced_indexes_object, job_json, objects_of_job, table_key, table_object,
-};
+use binlog_catalog::meta::{enforced_indexes_object, objects_of_job, table_key, table_object};
 use binlog_cluster::{EmbeddedCluster, NodeKind, NodeState, Oracle};
 use binlog_proto::binlog::pump_client::PumpClient;
 use binlog_proto::binlog::{Binlog, BinlogType, WriteBinlogReq};
@@ -16,30 +14,9 @@ use binlog_types::SchemaVersion;
 use bytes::Bytes;
 use futures::future::try_join_all;
 use prost::Message as _;
-use serde_json::{Value, json};
 use tonic::transport::Channel;
 
-use super::Job;
-
-/// TiDB's state of a job that was rolled back.
-const ROLLBACK_DONE: u8 = 3;
-
-/// Completes the JSON of a job: its state, its partitions, and the time zone of its session.
-fn with_outcome(json: &[u8], job: &Job<'_>) -> anyhow::Result<Vec<u8>> {
-    let mut value: Value = serde_json::from_slice(json)?;
-    let fields = value.as_object_mut().context("a job is an object")?;
-    if !job.done {
-        fields.insert("state".to_owned(), ROLLBACK_DONE.into());
-    }
-    // The table's own JSON has its partitions.
-    if let (Some(table), Some(result)) = (job.table, fields.get_mut("binlog").and_then(Value::as_object_mut))
-    {
-        result.insert("TableInfo".to_owned(), serde_json::from_slice(&table.json)?);
-    }
-    let location = json!({ "name": "UTC", "offset": job.offset });
-    fields.insert("reorg_meta".to_owned(), json!({ "location": location }));
-    Ok(value.to_string().into_bytes())
-}
+use super::job::Job;
 
 /// How parallel transactions get their commit_ts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -157,30 +134,8 @@ impl BinlogWriter {
         job: &Job<'_>,
     ) -> anyhow::Result<u64> {
         let start_ts = self.oracle.now().await?.raw();
-        let made = if job.done { version.0 } else { 0 };
-        let json = job_json(&JobSpec {
-            id,
-            job_type: job.kind,
-            schema_id: job.database.id,
-            schema_name: &job.database.name,
-            table_id: job.table_id.0,
-            query: &job.query,
-            schema_version: made,
-            start_ts,
-            finished_ts: start_ts,
-            database: job.makes_database.then_some(job.database),
-            table: job.table,
-        });
-        self.schema(objects_of_job(&with_outcome(&json, job)?)?, version).await?;
-        let mut binlog = Binlog {
-            tp: BinlogType::Prewrite as i32,
-            start_ts: start_ts as i64,
-            prewrite_key: Some(Bytes::from_static(b"m")),
-            ddl_query: Some(Bytes::copy_from_slice(job.query.as_bytes())),
-            ddl_job_id: id,
-            ddl_schema_state: 5,
-            ..Binlog::default()
-        };
+        self.schema(objects_of_job(&job.json(id, version, start_ts)?)?, version).await?;
+        let mut binlog = Binlog { start_ts: start_ts as i64, ..job.prewrite(id) };
         let pump = self.pump().context("no pump")?;
         self.write(pump.clone(), &binlog).await?;
         let commit_ts = self.oracle.now().await?;

@@ -1,4 +1,4 @@
-//! A random TiDB: writes random transactions and DDLs to the pumps of an embedded cluster, as TiDB would. It
+//! A random TiDB: writes random transactions and DDLs to pumps, as TiDB would. It
 //! also keeps the rows that a destination must have in the end. The seed determines all content.
 //!
 //! ```text
@@ -9,29 +9,39 @@
 //!   ├─ ddl             random schema changes
 //!   ├─ sql_text        their real texts
 //!   ├─ manual          tables and rows that a test chooses
-//!   └─ binlog_writer   sends schema objects and binlogs to the pumps
+//!   ├─ job             a DDL job
+//!   └─ writer          one of:
+//!      ├─ binlog_writer   sends schema objects and binlogs to the pumps of an embedded cluster
+//!      └─ tidb            commits in the fake TiKV (schema_keys), and goes on when pumps fail
 //! ```
 
 mod binlog_writer;
 mod changes;
 mod ddl;
+mod job;
 mod manual;
+mod schema_keys;
 mod sql_text;
 mod tables;
+mod tidb;
 mod values;
+mod writer;
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
 use binlog_catalog::encode::{Mutation, prewrite_value};
-use binlog_catalog::{Database, Index, Table};
+use binlog_catalog::{Database, Index};
 use binlog_testkit::DatabaseContents;
 use binlog_types::{SchemaVersion, TableId};
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use binlog_writer::{BinlogWriter, CommitTsChoice};
+use job::Job;
 use tables::LiveTable;
+pub use tidb::{Committed, Tidb};
+use writer::Writer;
 
 /// Maximum number of parallel transactions.
 const MAX_PARALLEL: usize = 16;
@@ -40,7 +50,7 @@ const MAX_PARALLEL: usize = 16;
 #[derive(Debug)]
 pub struct Source {
     rng: SmallRng,
-    writer: BinlogWriter,
+    writer: Writer,
     databases: Vec<Database>,
     tables: Vec<LiveTable>,
     version: SchemaVersion,
@@ -53,32 +63,24 @@ pub struct Source {
     has_real_ddl_texts: bool,
 }
 
-/// A DDL job.
-struct Job<'a> {
-    kind: u8,
-    /// The database after the job.
-    database: &'a Database,
-    makes_database: bool,
-    /// The table after the job.
-    table: Option<&'a Table>,
-    /// The table's id before the job.
-    table_id: TableId,
-    query: String,
-    /// Whether the job completed. Otherwise it was cancelled.
-    done: bool,
-    /// The time zone of the session, in seconds east of UTC.
-    offset: i32,
-}
-
 impl Source {
     /// Connects to all pumps of a cluster directory.
     ///
     /// # Errors
     /// When there is no pump, or a pump is not online.
     pub async fn connect(cluster: &Path, seed: u64) -> anyhow::Result<Self> {
-        Ok(Source {
+        Ok(Self::new(Writer::Embedded(BinlogWriter::connect(cluster).await?), seed))
+    }
+
+    /// Writes through `tidb`, in a cluster with PD and TiKV. A step then waits until the pumps take its binlogs.
+    pub fn through(tidb: Tidb, seed: u64) -> Self {
+        Self::new(Writer::Tidb(tidb), seed)
+    }
+
+    fn new(writer: Writer, seed: u64) -> Self {
+        Source {
             rng: SmallRng::seed_from_u64(seed),
-            writer: BinlogWriter::connect(cluster).await?,
+            writer,
             databases: Vec::new(),
             tables: Vec::new(),
             version: SchemaVersion(0),
@@ -88,7 +90,7 @@ impl Source {
             transactions: 0,
             ddls: 0,
             has_real_ddl_texts: false,
-        })
+        }
     }
 
     /// Gives each DDL a text that a server can run. Leaves out what a text does not tell: the time zone of the session,
@@ -102,7 +104,7 @@ impl Source {
     /// # Errors
     /// As [`Source::connect`].
     pub async fn reconnect(&mut self, cluster: &Path) -> anyhow::Result<()> {
-        self.writer = BinlogWriter::connect(cluster).await?;
+        self.writer = Writer::Embedded(BinlogWriter::connect(cluster).await?);
         Ok(())
     }
 

@@ -1,5 +1,5 @@
 //! Writes random rows and DDL, while the drainer and the database are killed again and again. In the end, the
-//! destination must have the same rows as the source.
+//! destination must have the same rows as the source. This covers what `./dev chaos` lacks: MySQL, SQLite, and the bank.
 //!
 //! `BINLOG_SEED` repeats a run. `BINLOG_CHAOS_SECONDS` sets how long it takes.
 
@@ -161,12 +161,6 @@ fn start_drainer(folder: &TempDir) -> Process {
     let mut process = Process::start(program("drainer"), args).unwrap();
     process.wait_for_output("drainer starts", START_TIMEOUT).unwrap();
     process
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn random_rows_and_ddl_reach_mariadb() {
-    let seed = seed();
-    check_replication(Replication::start(ServerKind::Mariadb, seed), seed).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

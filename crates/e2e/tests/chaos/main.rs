@@ -1,0 +1,101 @@
+//! `./dev chaos`: runs a cluster under load, and breaks its parts and its network at random. docs/design/chaos.md
+//! describes it.
+//!
+//! ```text
+//! run            rounds of faults; the source and the restores go on meanwhile
+//!   ├─ options   the flags
+//!   ├─ plan      the faults of a seed
+//!   ├─ faults    begins and ends a fault
+//!   ├─ checks    compares pumps, destination and restores with the source
+//!   ├─ cluster   all parts
+//!   │   ├─ node      a pump, a drainer or reparo; reasons: why it may end
+//!   │   └─ network   namespaces and partitions; relay: delays and broken connections
+//!   └─ journal   progress and report
+//! ```
+
+#![expect(clippy::print_stdout, clippy::print_stderr, reason = "a program that shows progress and a report")]
+
+mod checks;
+mod cluster;
+mod faults;
+mod journal;
+mod network;
+mod node;
+mod options;
+mod part;
+mod plan;
+mod reasons;
+mod relay;
+mod run;
+
+use std::env;
+use std::path::Path;
+use std::process::{Command, ExitCode};
+
+use anyhow::{Context as _, ensure};
+use clap::Parser as _;
+
+use crate::options::Options;
+
+const TEST_NAME: &str = "chaos::nothing_is_lost_whatever_fails";
+/// The directory of the run. It is set only inside the namespaces.
+const FOLDER_VARIABLE: &str = "BINLOG_CHAOS_FOLDER";
+
+fn main() -> ExitCode {
+    let Some(options) = options_of(env::args().skip(1).collect()) else { return ExitCode::SUCCESS };
+    let passed = match env::var_os(FOLDER_VARIABLE) {
+        Some(folder) => run::run(options, Path::new(&folder)),
+        None => nothing_is_lost_whatever_fails(&options),
+    };
+    match passed {
+        Ok(true) => ExitCode::SUCCESS,
+        Ok(false) => ExitCode::FAILURE,
+        Err(error) => {
+            eprintln!("chaos cannot run: {error:#}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+/// `./dev chaos` passes `run` and the flags. Other arguments come from `cargo test`. `None`: they select other tests.
+fn options_of(args: Vec<String>) -> Option<Options> {
+    if args.first().is_some_and(|word| word == "run") {
+        return Some(Options::parse_from(args));
+    }
+    if args.iter().any(|arg| arg == "--list") {
+        println!("{TEST_NAME}: test");
+        return None;
+    }
+    let mut filters = args.iter().filter(|arg| !arg.starts_with('-')).peekable();
+    let is_selected = filters.peek().is_none() || filters.any(|filter| TEST_NAME.contains(filter.as_str()));
+    let length = if env::var_os("BINLOG_TEST_LONG").is_some() { "--kills=1000" } else { "--minutes=1" };
+    is_selected.then(|| Options::parse_from(["run", length]))
+}
+
+/// Starts this program again in new namespaces. When it ends, however it ends, Linux removes all its processes, mounts
+/// and network devices.
+fn nothing_is_lost_whatever_fails(options: &Options) -> anyhow::Result<bool> {
+    reasons::check_documentation()?;
+    let in_namespaces = |program: &Path| {
+        let mut command = Command::new("setpriv");
+        command.args(["--pdeathsig=KILL", "unshare", "--net", "--pid", "--mount-proc", "--kill-child"]);
+        command.args((!rustix::process::geteuid().is_root()).then_some("--map-root-user")).arg(program);
+        command
+    };
+    let probe = in_namespaces(Path::new("true")).output().context("start setpriv, of util-linux")?;
+    ensure!(
+        probe.status.success(),
+        "this machine allows no namespaces ({}). Run as root, or allow unprivileged user namespaces",
+        String::from_utf8_lossy(&probe.stderr).trim()
+    );
+    let folder = tempfile::Builder::new().prefix("binlog-chaos-").tempdir()?;
+    let mut command = in_namespaces(&env::current_exe()?);
+    command.arg("run").args(options.flags()).env(FOLDER_VARIABLE, folder.path()).env("TMPDIR", folder.path());
+    // `ip` may be there.
+    command.env("PATH", format!("{}:/usr/sbin:/sbin", env::var("PATH").unwrap_or_default()));
+    let passed = command.status()?.success();
+    if !passed {
+        eprintln!("The report, the logs and the data directories are in {}", folder.keep().display());
+    }
+    Ok(passed)
+}

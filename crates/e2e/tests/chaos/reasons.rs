@@ -1,0 +1,52 @@
+//! The errors with which a program may end while another part fails. A new start must then go on without an operator.
+
+use anyhow::ensure;
+
+const ERROR_REFERENCE: &str = include_str!("../../../../docs/errors.md");
+
+/// `…` stands for any text.
+const OF_ALL: [&str; 2] = ["no PD leader found at …", "etcd at …: … failed"];
+const OF_DRAINER: [&str; 1] = ["cannot open the destination"];
+/// A drainer may end with these only because of a second drainer.
+pub(crate) const OF_TWO_DRAINERS: [&str; 4] = [
+    "another process has taken over the destination",
+    "node id … is taken by a process at …",
+    "another process has taken this drainer's name",
+    "somebody else changed the checkpoint of cluster …",
+];
+const OF_REPARO: [&str; 7] = [
+    "the destination may have lost acknowledged rows",
+    "cannot read from pump …: …. A complete range needs all pumps",
+    "the range ends at …, but … is complete only through …",
+    "no new binlogs after …",
+    "cannot read or save the state of the restore in the destination",
+    "another reparo is changing this destination",
+    DESTINATION_FAILED,
+];
+/// This counts only together with [`CONNECTION_LOST`]. A statement that the destination refuses is a defect.
+const DESTINATION_FAILED: &str = "the destination failed at position …";
+const CONNECTION_LOST: &str = "error communicating with database";
+
+/// Fails unless docs/errors.md has each reason.
+pub(crate) fn check_documentation() -> anyhow::Result<()> {
+    for reason in [&OF_ALL[..], &OF_DRAINER, &OF_TWO_DRAINERS, &OF_REPARO].concat() {
+        ensure!(ERROR_REFERENCE.contains(reason), "docs/errors.md lacks {reason:?}");
+    }
+    Ok(())
+}
+
+/// The reason in the last line that a program has printed.
+pub(crate) fn find(program: &str, line: &str) -> Option<&'static str> {
+    let own = match program {
+        "drainer" => [&OF_TWO_DRAINERS[..], &OF_DRAINER].concat(),
+        "reparo" => OF_REPARO.into(),
+        _ => Vec::new(),
+    };
+    let matches = |reason: &&str| {
+        reason.split('…').try_fold(line, |rest, piece| Some(rest.split_once(piece)?.1)).is_some()
+    };
+    own.into_iter()
+        .chain(OF_ALL)
+        .find(matches)
+        .filter(|reason| *reason != DESTINATION_FAILED || line.contains(CONNECTION_LOST))
+}
