@@ -45,11 +45,11 @@ pub async fn run(config: Config, shutdown: impl Future<Output = ()>) -> Result<(
     tokio::pin!(shutdown);
     let mut drainer = Drainer::start(config.clone()).await?;
     loop {
-        match drainer.run_until(shutdown.as_mut()).await {
-            Err(Error::ApplyFailed { source, .. }) if source.may_have_lost_rows() => {
+        match drainer.run_and_stop(shutdown.as_mut()).await {
+            (Err(Error::ApplyFailed { source, .. }), StopCause::Failure) if source.may_have_lost_rows() => {
                 tracing::warn!(error = %source, "the destination may have lost changes, for example after a failover; starting again from the checkpoint that it has");
             }
-            result => return result,
+            (result, _) => return result,
         }
         let reopening_since = Instant::now();
         drainer = loop {
@@ -102,6 +102,13 @@ struct OpenSink {
     sink: Sink,
     checkpoint: Option<Checkpoint>,
     relay: Option<Blocking<relay::Writer>>,
+}
+
+/// Why a drainer began to stop. It may also fail while it stops.
+enum StopCause {
+    /// A signal, or an operator.
+    Request,
+    Failure,
 }
 
 type TaskHandle = JoinHandle<Result<(), Error>>;
@@ -236,7 +243,11 @@ impl Drainer {
     ///
     /// # Errors
     /// The first failure.
-    pub async fn run_until(mut self, shutdown: impl Future<Output = ()>) -> Result<(), Error> {
+    pub async fn run_until(self, shutdown: impl Future<Output = ()>) -> Result<(), Error> {
+        self.run_and_stop(shutdown).await.0
+    }
+
+    async fn run_and_stop(mut self, shutdown: impl Future<Output = ()>) -> (Result<(), Error>, StopCause) {
         let mut state_changes = self.context.node.state_changes();
         let mut failure = None;
         let (mut fetching_ended, mut applying_ended) = (false, false);
@@ -252,7 +263,7 @@ impl Drainer {
                 // writes.
                 let error = task_error("name lease", end).unwrap_or(Error::TaskPanicked("name lease"));
                 tracing::error!(%error, "the drainer stops at once");
-                return Err(error);
+                return (Err(error), StopCause::Failure);
             }
         }
         if let Some(error) = &failure {
@@ -265,7 +276,7 @@ impl Drainer {
             tracing::error!(%error, "the drainer must stop because of an error");
         }
         let stop_result = self.stop(fetching_ended, applying_ended).await;
-        failure.map_or(stop_result, Err)
+        failure.map_or((stop_result, StopCause::Request), |error| (Err(error), StopCause::Failure))
     }
 
     /// Stops in this order: fetching ends, fetched events are applied and the checkpoint is saved, the

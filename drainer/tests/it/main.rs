@@ -13,3 +13,4 @@ mod replicate;
 mod selection;
 mod site;
 mod skip;
+mod stop;
