@@ -21,7 +21,7 @@ use crate::journal::Journal;
 use crate::network;
 use crate::node::{End, Node};
 use crate::part::{DATABASES, PUMPS, Part};
-use crate::reasons::OF_TWO_DRAINERS;
+use crate::reasons::{LOST_ROWS, OF_TWO_DRAINERS};
 use crate::relay::Relay;
 
 const START_TIMEOUT: Duration = Duration::from_secs(120);
@@ -106,6 +106,9 @@ impl Cluster {
             let Some(mut node) = self.nodes[&part].try_lock() else { continue };
             let Some(status) = node.take_status()? else { continue };
             match node.explain(status)? {
+                End::Documented(LOST_ROWS) => {
+                    bail!("{part} has ended instead of starting again: {LOST_ROWS}")
+                }
                 End::Success => bail!("{part} has ended by itself, without an error"),
                 End::Documented(reason)
                     if OF_TWO_DRAINERS.contains(&reason) && !self.has_had_two_drainers() =>

@@ -6,7 +6,9 @@ const ERROR_REFERENCE: &str = include_str!("../../../../docs/errors.md");
 
 /// `…` stands for any text.
 const OF_ALL: [&str; 2] = ["no PD leader found at …", "etcd at …: … failed"];
-const OF_DRAINER: [&str; 1] = ["cannot open the destination"];
+const OF_DRAINER: [&str; 2] = ["cannot open the destination", LOST_ROWS];
+/// A drainer may end with this only after SIGTERM. Otherwise it must start again by itself.
+pub(crate) const LOST_ROWS: &str = "the destination may have lost acknowledged rows";
 /// A drainer may end with these only because of a second drainer.
 pub(crate) const OF_TWO_DRAINERS: [&str; 4] = [
     "another process has taken over the destination",
@@ -15,7 +17,7 @@ pub(crate) const OF_TWO_DRAINERS: [&str; 4] = [
     "somebody else changed the checkpoint of cluster …",
 ];
 const OF_REPARO: [&str; 7] = [
-    "the destination may have lost acknowledged rows",
+    LOST_ROWS,
     "cannot read from pump …: …. A complete range needs all pumps",
     "the range ends at …, but … is complete only through …",
     "no new binlogs after …",
