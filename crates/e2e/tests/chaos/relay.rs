@@ -6,6 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use binlog_testkit::wait_until;
 use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{ReadHalf, WriteHalf};
@@ -43,8 +44,15 @@ impl Relay {
     /// Accepts connections on the port of `part`, and passes them on to `target`.
     pub(crate) fn open(&self, part: Part, target: SocketAddr) -> io::Result<()> {
         self.close(part);
-        let listener =
-            self.runtime.block_on(TcpListener::bind((Ipv4Addr::UNSPECIFIED, part.address().port())))?;
+        let bind =
+            || self.runtime.block_on(TcpListener::bind((Ipv4Addr::UNSPECIFIED, part.address().port())));
+        // A child that another thread is starting may still have a copy of the last listener.
+        let mut bound = Err(io::ErrorKind::AddrInUse.into());
+        wait_until(Duration::from_secs(60), || {
+            bound = bind();
+            bound.is_ok()
+        });
+        let listener = bound?;
         let links = Arc::clone(&self.links);
         let accepting = self.runtime.spawn(async move {
             loop {

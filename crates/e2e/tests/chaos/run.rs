@@ -74,7 +74,7 @@ impl Run {
         let mut plan = Plan::new(options.seed, options.kinds(), options.rate);
         let (mut rounds, mut kills) = (0, 0);
         let has_all_kills = |kills| options.kills.is_some_and(|wanted| kills >= wanted);
-        let commit_ts = loop {
+        loop {
             self.is_writing.store(true, SeqCst);
             let (begun, mut lasting) = (Instant::now(), Vec::new());
             while (begun.elapsed() < ROUND || !plan.has_had_each_kind()) && !has_all_kills(kills) {
@@ -93,18 +93,18 @@ impl Run {
             let truth =
                 truth(&*self.source.try_lock_for(STALL_TIMEOUT).context("no pump takes TiDB's binlogs")?);
             checks::check_destination(cluster, &truth)?;
+            checks::wait_for(cluster, Part::Reparo, truth.commit_ts, || self.restored.load(SeqCst))?;
             rounds += 1;
             cluster.journal.note(&format!(
-                "== round {rounds}: the destination equals the source, {:.0?} after the last fault. So far {kills} kills, {} transactions, {} restores",
+                "== round {rounds}: both destinations equal the source, {:.0?} after the last fault. So far {kills} kills, {} transactions, {} restores",
                 healed.elapsed(),
                 self.source.lock().counts().0,
                 self.restores.load(SeqCst)
             ));
             if has_all_kills(kills) || (options.kills.is_none() && rounds >= options.minutes) {
-                break truth.commit_ts;
+                break;
             }
-        };
-        checks::wait_for(cluster, Part::Reparo, commit_ts, || self.restored.load(SeqCst))?;
+        }
         let twice = checks::check_pumps(cluster)?;
         for part in PUMPS.into_iter().chain([Part::Drainer]) {
             cluster.nodes[&part].lock().output()?;
