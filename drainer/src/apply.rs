@@ -1,6 +1,5 @@
 //! Passes events to the sink, which writes them to the destination, and saves the checkpoint.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,6 +15,7 @@ use tokio::time::Instant;
 use crate::Error;
 use crate::context::Context;
 use crate::destination::Output;
+use crate::position::Position;
 use crate::relay::{self, Blocking, Ready};
 
 /// The shortest time between two checkpoints, except after a DDL.
@@ -32,9 +32,6 @@ const MAX_SUBMISSIONS_FROM_LOG: usize = 3;
 
 /// Events that the sink has received and not applied yet.
 struct SubmittedEvents {
-    ticket: Ticket,
-    complete_through: CommitTs,
-    schema_version: SchemaVersion,
     has_ddl: bool,
     /// Keeps the events' memory reserved until they are durable.
     _batches: Vec<EventBatch>,
@@ -46,9 +43,7 @@ pub(crate) struct Applier {
     context: Arc<Context>,
     sink: Sink,
     relay: Option<Blocking<relay::Writer>>,
-    submitted: VecDeque<SubmittedEvents>,
-    applied_position: Checkpoint,
-    saved_position: Checkpoint,
+    position: Position<SubmittedEvents>,
     saved_at: Instant,
     /// Whether the last events that the sink received end within a transaction.
     is_mid_transaction: bool,
@@ -65,16 +60,11 @@ impl Applier {
         checkpoint: Option<Checkpoint>,
         start_position: mpsc::Receiver<CommitTs>,
     ) -> Self {
-        let no_checkpoint =
-            Checkpoint { commit_ts: CommitTs::ZERO, schema_version: SchemaVersion(0), consistent: false };
-        let position = Checkpoint { consistent: false, ..checkpoint.unwrap_or(no_checkpoint) };
         Applier {
             context,
             sink,
             relay,
-            submitted: VecDeque::new(),
-            applied_position: position,
-            saved_position: position,
+            position: Position::new(checkpoint),
             saved_at: Instant::now(),
             is_mid_transaction: false,
             start_position,
@@ -95,11 +85,11 @@ impl Applier {
         }
         let mut stop_deadline: Option<Instant> = None;
         loop {
-            let is_unsaved = self.applied_position != self.saved_position;
+            let is_unsaved = self.position.is_unsaved();
             // The sink waits for its uploads, for example in an outage of the bucket.
-            let is_stalled = self.submitted.is_empty() && !self.can_submit();
-            self.context.set_destination_busy(is_stalled || !self.submitted.is_empty());
-            let after = self.applied_position.commit_ts;
+            let is_stalled = self.position.unfinished() == 0 && !self.can_submit();
+            self.context.set_destination_busy(is_stalled || self.position.unfinished() > 0);
+            let after = self.position.applied().commit_ts;
             self.context.metrics.set_queue_sizes(
                 batches.len(),
                 self.sink.unfinished_jobs(),
@@ -110,12 +100,12 @@ impl Applier {
                 // Save the first position before applying anything. Otherwise, after a failure, the next
                 // start would begin at a later position and skip events.
                 Some(start) = self.start_position.recv() => {
-                    self.applied_position.commit_ts = start;
+                    self.position.start_at(start);
                     self.save_checkpoint(false).await?;
                 }
                 () = tokio::time::sleep_until(self.saved_at + CHECKPOINT_INTERVAL), if is_unsaved || is_stalled => self.save_checkpoint(false).await?,
                 () = self.context.stop.cancelled(), if is_stalled => break,
-                finished = self.sink.wait_for_progress(), if !self.submitted.is_empty() => {
+                finished = self.sink.wait_for_progress(), if self.position.unfinished() > 0 => {
                     let ticket = finished.map_err(|source| Error::ApplyFailed { after, source })?;
                     self.finish_events(ticket).await?;
                 }
@@ -137,17 +127,17 @@ impl Applier {
             relay.run(relay::Writer::remove_held_events).await?;
         }
         self.wait_for_sink(0).await?;
-        if self.applied_position.commit_ts > CommitTs::ZERO {
+        if self.position.applied().commit_ts > CommitTs::ZERO {
             self.save_checkpoint(!self.is_mid_transaction).await?;
         }
-        let after = self.applied_position.commit_ts;
+        let after = self.position.applied().commit_ts;
         self.sink.close().await.map_err(|source| Error::ApplyFailed { after, source })
     }
 
     fn can_submit(&self) -> bool {
         // A sink for TiDB sometimes waits for a checkpoint at its last event. That needs the rest of the transaction.
         let is_database = matches!(self.context.settings.destination, Output::Database(_));
-        self.sink.has_room() || is_database && self.is_mid_transaction && self.submitted.is_empty()
+        self.sink.has_room() || is_database && self.is_mid_transaction && self.position.unfinished() == 0
     }
 
     /// Submits the events of several batches together. Their memory stays reserved until they are durable.
@@ -200,31 +190,26 @@ impl Applier {
         schema_version: SchemaVersion,
         batches: Vec<EventBatch>,
     ) -> Result<(), Error> {
-        if events.is_empty() && self.submitted.is_empty() && !self.sink.holds_events() {
-            self.advance(complete_through, schema_version);
+        let has_no_events = events.is_empty() && !self.sink.holds_events();
+        if has_no_events && self.position.pass_if_idle(complete_through, schema_version) {
+            self.context.set_applied_through(self.position.applied().commit_ts);
             return Ok(());
         }
         let has_ddl = events.iter().any(|event| matches!(event, Event::Ddl(_)));
         let timer = (!events.is_empty()).then(|| self.context.metrics.apply_duration.start_timer());
         self.context.metrics.count_events(&events);
-        let after = self.applied_position.commit_ts;
+        let after = self.position.applied().commit_ts;
         let submitted = self.sink.submit_through(events, complete_through).await;
         let ticket = submitted.map_err(|source| Error::ApplyFailed { after, source })?;
-        self.submitted.push_back(SubmittedEvents {
-            ticket,
-            complete_through,
-            schema_version,
-            has_ddl,
-            _batches: batches,
-            timer,
-        });
+        let events = SubmittedEvents { has_ddl, _batches: batches, timer };
+        self.position.add(ticket, complete_through, schema_version, events);
         Ok(())
     }
 
     /// Waits until at most `max_unfinished` submissions are not durable.
     async fn wait_for_sink(&mut self, max_unfinished: usize) -> Result<(), Error> {
-        while self.submitted.len() > max_unfinished {
-            let after = self.applied_position.commit_ts;
+        while self.position.unfinished() > max_unfinished {
+            let after = self.position.applied().commit_ts;
             let ticket =
                 self.sink.wait_for_progress().await.map_err(|source| Error::ApplyFailed { after, source })?;
             self.finish_events(ticket).await?;
@@ -236,33 +221,27 @@ impl Applier {
     /// checkpoint if it is due.
     async fn finish_events(&mut self, finished_ticket: Ticket) -> Result<(), Error> {
         let mut has_ddl = false;
-        while let Some(events) = self.submitted.pop_front_if(|events| events.ticket <= finished_ticket) {
+        while let Some(events) = self.position.finish_next(finished_ticket) {
             has_ddl |= events.has_ddl;
             if let Some(timer) = events.timer {
                 timer.observe_duration();
                 self.context.note_applied();
             }
-            self.advance(events.complete_through, events.schema_version);
+            self.context.set_applied_through(self.position.applied().commit_ts);
         }
         // The sink sometimes finishes all its work before it accepts more. Use that idle moment to save the checkpoint.
-        let sink_is_idle = self.submitted.is_empty() && !self.sink.has_room();
+        let sink_is_idle = self.position.unfinished() == 0 && !self.sink.has_room();
         let is_due = self.saved_at.elapsed() >= CHECKPOINT_INTERVAL;
-        if has_ddl || (self.applied_position != self.saved_position && (is_due || sink_is_idle)) {
+        if has_ddl || (self.position.is_unsaved() && (is_due || sink_is_idle)) {
             self.save_checkpoint(false).await?;
         }
         Ok(())
     }
 
-    fn advance(&mut self, commit_ts: CommitTs, schema_version: SchemaVersion) {
-        self.applied_position.commit_ts = self.applied_position.commit_ts.max(commit_ts);
-        self.applied_position.schema_version = self.applied_position.schema_version.max(schema_version);
-        self.context.set_applied_through(self.applied_position.commit_ts);
-    }
-
     async fn save_checkpoint(&mut self, consistent: bool) -> Result<(), Error> {
         self.context.set_destination_busy(true);
-        let mut checkpoint = Checkpoint { consistent, ..self.applied_position };
-        let after = self.saved_position.commit_ts;
+        let mut checkpoint = Checkpoint { consistent, ..self.position.applied() };
+        let after = self.position.saved_through();
         if let Some(relay) = &mut self.relay {
             checkpoint = relay.run(move |log| log.prepare_checkpoint(after, checkpoint)).await?;
         }
@@ -271,7 +250,7 @@ impl Applier {
         // With a bucket, the checkpoint stays behind until the events are uploaded.
         let saved = self.sink.checkpoint().await.map_err(|source| Error::ApplyFailed { after, source })?;
         if let Some(saved) = saved {
-            self.saved_position = Checkpoint { consistent: false, ..saved };
+            self.position.set_saved(saved);
             self.context.set_checkpoint(saved.commit_ts);
         }
         Ok(())

@@ -30,6 +30,7 @@ mod fuzz;
 mod http;
 mod kafka;
 mod metrics;
+mod position;
 mod process;
 mod pump_discovery;
 mod reader_state;
@@ -39,6 +40,9 @@ mod report;
 mod run;
 mod serve;
 mod settings;
+
+#[doc(hidden)]
+pub mod internals;
 
 pub use config::{
     CheckpointConfig, Config, Destination, FilterRule, MigrateRule, Relay, SourceName, Syncer, TableName,
