@@ -57,6 +57,9 @@ mod transaction_id;
 mod undo;
 mod window;
 
+#[doc(hidden)]
+pub mod internals;
+
 pub use action_log::{ActionsSettings, actions};
 pub use activity::{Activity, ActivitySettings, DdlSummary, TransactionSummary, activity, deletes_rows};
 pub use advice::source_arguments;

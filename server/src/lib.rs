@@ -54,6 +54,9 @@ mod takeover;
 mod timestamps;
 mod watermark;
 
+#[doc(hidden)]
+pub mod internals;
+
 pub use binlog_monitor::FreeSpace;
 pub use config::{Config, PurgedPull, StorageConfig};
 pub use connection_slots::raise_open_files;

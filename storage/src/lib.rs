@@ -76,6 +76,7 @@ mod record;
 mod store;
 
 mod format;
+#[allow(missing_docs, reason = "public only through `internals`")]
 mod pairing;
 mod read;
 mod recovery;
@@ -91,6 +92,9 @@ mod metrics;
 mod schema;
 mod shared;
 mod stored_gaps;
+
+#[doc(hidden)]
+pub mod internals;
 
 pub use callbacks::WatermarkGuard;
 pub use capture::CaptureWriter;

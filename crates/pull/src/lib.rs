@@ -22,6 +22,9 @@ mod schema_history;
 mod status;
 mod stream;
 
+#[doc(hidden)]
+pub mod internals;
+
 pub use decode::event_batch::EventBatch;
 pub use decode::event_filter::EventFilter;
 pub use decode::events::EventStream;

@@ -56,7 +56,7 @@ pub(crate) const RECORD_OVERHEAD: usize = 128;
 
 /// A record, and the memory that is reserved for it.
 #[derive(Debug)]
-pub(crate) struct BudgetedRecord {
+pub struct BudgetedRecord {
     pub(crate) record: Record,
     pub(crate) permit: Permit,
     /// The file with the payload of a large transaction. None: the payload is in the record.

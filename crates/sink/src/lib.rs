@@ -41,6 +41,9 @@ mod table_mapper;
 mod topic;
 mod warn_once;
 
+#[doc(hidden)]
+pub mod internals;
+
 pub use binlog_archive::UploadOptions;
 pub use ddl::recycle_bin::RecycleBin;
 pub use ddl::scope::DdlScope;

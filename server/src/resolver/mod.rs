@@ -16,8 +16,8 @@
 //! itself. `Store/Stats` lists the oldest unresolved prewrites.
 
 mod other_pumps;
-mod outcome_client;
-mod schedule;
+pub(crate) mod outcome_client;
+pub(crate) mod schedule;
 pub(crate) mod service_safe_point;
 
 use std::time::Duration;

@@ -67,27 +67,14 @@ impl OutcomeClient {
             now,
             rollback_if_not_exist: rollback_if_not_exist && lost_through.is_none(),
         };
-        Ok(match self.tikv.check_txn_status(&query).await? {
-            TxnStatus::Locked { ttl_ms } => {
-                OutcomeReply::Locked { ends_in: lock_ends_in(start_ts, ttl_ms, now) }
+        let status = self.tikv.check_txn_status(&query).await?;
+        let lost_through = match lost_through {
+            None if needs_gc_safe_point(status, prewrite, now) => {
+                self.lost_through(start_ts, watermark).await?
             }
-            TxnStatus::Committed(commit_ts) => OutcomeReply::Committed(commit_ts),
-            TxnStatus::RolledBack | TxnStatus::RolledBackUnseen => OutcomeReply::RolledBack,
-            TxnStatus::NotFound => {
-                let lost_through = match lost_through {
-                    None if prewrite.rolled_back && age(start_ts, now) >= MIN_OUTCOME_LIFETIME => {
-                        self.lost_through(start_ts, watermark).await?
-                    }
-                    lost_through => lost_through,
-                };
-                match lost_through {
-                    Some(through) => OutcomeReply::Lost { through },
-                    // TiDB commits only while it holds the lock. The lock is gone without a commit, so the transaction was rolled back.
-                    None if prewrite.rolled_back => OutcomeReply::RolledBack,
-                    None => OutcomeReply::NotFound,
-                }
-            }
-        })
+            lost_through => lost_through,
+        };
+        Ok(read_status(status, prewrite, now, lost_through))
     }
 
     /// If TiKV's GC may have deleted the outcome, returns the GC safe point, an upper bound for the lost commit_ts.
@@ -97,8 +84,37 @@ impl OutcomeClient {
     }
 }
 
+/// Whether `status` confirms a reported rollback only if TiKV's GC has not reached the transaction.
+pub fn needs_gc_safe_point(status: TxnStatus, prewrite: &Unresolved, now: Ts) -> bool {
+    status == TxnStatus::NotFound
+        && prewrite.rolled_back
+        && age(prewrite.start_ts, now) >= MIN_OUTCOME_LIFETIME
+}
+
+/// Reads the answer to `CheckTxnStatus`. `lost_through` is TiKV's GC safe point, if GC may have deleted the outcome.
+pub fn read_status(
+    status: TxnStatus,
+    prewrite: &Unresolved,
+    now: Ts,
+    lost_through: Option<CommitTs>,
+) -> OutcomeReply {
+    match status {
+        TxnStatus::Locked { ttl_ms } => {
+            OutcomeReply::Locked { ends_in: lock_ends_in(prewrite.start_ts, ttl_ms, now) }
+        }
+        TxnStatus::Committed(commit_ts) => OutcomeReply::Committed(commit_ts),
+        TxnStatus::RolledBack | TxnStatus::RolledBackUnseen => OutcomeReply::RolledBack,
+        TxnStatus::NotFound => match lost_through {
+            Some(through) => OutcomeReply::Lost { through },
+            // TiDB commits only while it holds the lock. The lock is gone without a commit, so the transaction was rolled back.
+            None if prewrite.rolled_back => OutcomeReply::RolledBack,
+            None => OutcomeReply::NotFound,
+        },
+    }
+}
+
 /// Whether TiKV's GC may have deleted the outcome. GC keeps outcomes above its safe point, and the commit_ts is above the start_ts and the watermark.
-fn may_be_lost(start_ts: StartTs, watermark: CommitTs, gc_safe_point: CommitTs) -> bool {
+pub fn may_be_lost(start_ts: StartTs, watermark: CommitTs, gc_safe_point: CommitTs) -> bool {
     gc_safe_point.ts() > start_ts.ts() && gc_safe_point > watermark
 }
 

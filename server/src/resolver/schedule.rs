@@ -18,14 +18,14 @@ const MAX_PAUSE: Duration = Duration::from_secs(2);
 /// known lock.
 const MAX_LOCKED_PAUSE: Duration = Duration::from_secs(3);
 /// If a transaction has not locked its primary key within this time after its prewrite binlog, it never will.
-pub(super) const HOPELESS_AFTER: Duration = Duration::from_secs(600);
+pub const HOPELESS_AFTER: Duration = Duration::from_secs(600);
 /// A shorter limit for prewrites that were recovered from the store at startup. Their arrival time is unknown, so their
 /// start_ts must also be at least [`HOPELESS_AFTER`] old. TiDB does not try to lock a key for longer than this.
 const RECOVERED_HOPELESS_AFTER: Duration = Duration::from_secs(60);
 
 /// A request that asks TiKV for an outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum OutcomeQuery {
+pub enum OutcomeQuery {
     /// `MvccGetByKey`, which changes nothing.
     Versions,
     /// `CheckTxnStatus`, which rolls back expired locks.
@@ -37,7 +37,7 @@ pub(super) enum OutcomeQuery {
 
 /// TiKV's answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum OutcomeReply {
+pub enum OutcomeReply {
     /// The transaction committed.
     Committed(CommitTs),
     /// The transaction was rolled back.
@@ -62,7 +62,7 @@ pub(super) enum OutcomeReply {
 
 /// Remembers which prewrites TiKV was asked about.
 #[derive(Debug, Default)]
-pub(super) struct Schedule {
+pub struct Schedule {
     queries: HashMap<StartTs, QueryState>,
 }
 
@@ -79,7 +79,7 @@ impl Schedule {
     /// Selects up to `max_queries` prewrites to ask about at the monotonic time `now`. Report each reply with
     /// [`Schedule::record_reply`]. `unresolved` must contain all unresolved prewrites, because the schedule drops the
     /// state of any prewrite that is not in the list. `oracle_time` is None if it is not known.
-    pub(super) fn take_due(
+    pub fn take_due(
         &mut self,
         unresolved: &[Unresolved],
         now: Duration,
@@ -119,7 +119,7 @@ impl Schedule {
 
     /// Records a reply that came at `now`. Schedules a retry even after a final reply, in case storing the outcome
     /// failed.
-    pub(super) fn record_reply(&mut self, start_ts: StartTs, reply: OutcomeReply, now: Duration) {
+    pub fn record_reply(&mut self, start_ts: StartTs, reply: OutcomeReply, now: Duration) {
         let Some(state) = self.queries.get_mut(&start_ts) else { return };
         state.in_flight = false;
         state.is_locked = matches!(reply, OutcomeReply::Locked { .. });

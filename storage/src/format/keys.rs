@@ -45,7 +45,7 @@ impl PendingKey {
 
 /// The sequence number of a bundle, which is one entry with many small prewrites and commits. Ids only increase.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct BundleId(pub(crate) u64);
+pub struct BundleId(pub(crate) u64);
 
 impl BundleId {
     pub(crate) fn next(self) -> Self {

@@ -4,7 +4,7 @@ use super::keys::BundleId;
 
 /// Where a prewrite is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum PrewriteLocation {
+pub enum PrewriteLocation {
     /// In the column family `pending`, with this number of fragments.
     Fragments(u32),
     /// In a bundle, with other small prewrites.
@@ -13,7 +13,7 @@ pub(crate) enum PrewriteLocation {
 
 impl PrewriteLocation {
     /// The location of a prewrite that is not stored.
-    pub(crate) const NONE: PrewriteLocation = PrewriteLocation::Fragments(0);
+    pub const NONE: PrewriteLocation = PrewriteLocation::Fragments(0);
 
     /// The number of fragments of the prewrite.
     pub(crate) fn fragments(self) -> u32 {
@@ -26,7 +26,7 @@ impl PrewriteLocation {
 
 /// Where a commit marker is stored. The marker holds the transaction's commit_ts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum MarkerLocation {
+pub enum MarkerLocation {
     /// In the column family `commit`, under a key of its own.
     OwnKey,
     /// In a bundle.

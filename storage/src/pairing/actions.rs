@@ -7,14 +7,14 @@ use crate::format::location::PrewriteLocation;
 
 /// What to do with a prewrite.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum PrewriteAction {
+pub enum PrewriteAction {
     Store,
     AlreadyStored,
 }
 
 /// What to do with a commit.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum CommitAction {
+pub enum CommitAction {
     /// Store a marker of the commit. If `replaces_lost`, delete the transaction's lost-outcome marker.
     Store {
         replaces_lost: bool,
@@ -27,7 +27,7 @@ pub(crate) enum CommitAction {
 
 /// What to do with a commit at or below the watermark.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum OldCommitAction {
+pub enum OldCommitAction {
     /// The commit is a duplicate. If the client also resent the prewrite, delete that copy.
     Repeated { prewrite: Option<PrewriteLocation> },
     /// Store the marker of a late commit, and refuse the commit.
@@ -36,7 +36,7 @@ pub(crate) enum OldCommitAction {
 
 /// What to do with a rollback.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum RollbackAction {
+pub enum RollbackAction {
     DeletePrewrite(PrewriteLocation),
     /// Delete the prewrite and its lost-outcome marker.
     DeletePrewriteAndMarker(PrewriteLocation),
@@ -45,7 +45,7 @@ pub(crate) enum RollbackAction {
 
 /// What to do with a prewrite whose outcome is lost.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum LostOutcomeAction {
+pub enum LostOutcomeAction {
     /// Store a marker with the range in which the transaction may have committed.
     StoreMarker(Range),
     /// The transaction cannot have committed.
@@ -55,11 +55,11 @@ pub(crate) enum LostOutcomeAction {
 
 /// The next position of the watermark, and the records to write before it moves.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Advance {
+pub struct Advance {
     /// The new watermark. It is valid once the records are in `log`.
-    pub(crate) watermark: CommitTs,
+    pub watermark: CommitTs,
     /// The records to write into `log`, in order.
-    pub(crate) records: Vec<FinishedRecord>,
+    pub records: Vec<FinishedRecord>,
 }
 
 /// A gap that [`Pairing::take_gaps_through`](super::Pairing::take_gaps_through) has removed. Its marker and

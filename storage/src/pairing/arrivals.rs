@@ -12,7 +12,7 @@ use crate::Error;
 use crate::format::location::{MarkerLocation, PrewriteLocation};
 
 impl Pairing {
-    pub(crate) fn add_prewrite(
+    pub fn add_prewrite(
         &mut self,
         start_ts: StartTs,
         mut info: PrewriteInfo,
@@ -63,7 +63,7 @@ impl Pairing {
 
     /// Adds a commit. `commit_ts` must be above `start_ts`. If this returns [`CommitAction::Store`], the
     /// writer must store a marker with the commit_ts at `marker_location`.
-    pub(crate) fn add_commit(
+    pub fn add_commit(
         &mut self,
         start_ts: StartTs,
         commit_ts: CommitTs,
@@ -110,7 +110,7 @@ impl Pairing {
 
     /// Adds a commit at or below the watermark, after [`CommitAction::LookIntoLog`]. `was_recorded` says
     /// whether `log` has the record, or had it before GC deleted it.
-    pub(crate) fn add_old_commit(
+    pub fn add_old_commit(
         &mut self,
         start_ts: StartTs,
         commit_ts: CommitTs,
@@ -148,7 +148,7 @@ impl Pairing {
         Ok(CommitAction::Store { replaces_lost: false })
     }
 
-    pub(crate) fn add_rollback(&mut self, start_ts: StartTs) -> Result<RollbackAction, Error> {
+    pub fn add_rollback(&mut self, start_ts: StartTs) -> Result<RollbackAction, Error> {
         if let Some(unresolved) = self.take_unresolved(start_ts) {
             self.release_payload(&unresolved.info);
             return Ok(RollbackAction::DeletePrewrite(unresolved.info.location));
@@ -167,7 +167,7 @@ impl Pairing {
 
     /// Turns an unresolved prewrite into a gap, because its outcome can no longer be determined. `through` is
     /// an upper bound on its commit_ts. The watermark no longer waits for the prewrite.
-    pub(crate) fn lose_outcome(&mut self, start_ts: StartTs, through: CommitTs) -> LostOutcomeAction {
+    pub fn lose_outcome(&mut self, start_ts: StartTs, through: CommitTs) -> LostOutcomeAction {
         let Some(UnresolvedPrewrite { mut info, .. }) = self.take_unresolved(start_ts) else {
             return LostOutcomeAction::NoPrewrite;
         };

@@ -86,7 +86,7 @@ struct LostOutcome {
 
 /// Which prewrites and commits have arrived, and how far the watermark can move.
 #[derive(Debug)]
-pub(crate) struct Pairing {
+pub struct Pairing {
     watermark: CommitTs,
     /// The largest timestamp that the oracle is known to have issued.
     oracle_ts: CommitTs,
@@ -126,7 +126,7 @@ pub(crate) struct Pairing {
 impl Pairing {
     /// Creates the state of a store that has all records up to `watermark`. `oracle_ts` is the last known
     /// timestamp of the oracle. At most `cached_bytes_limit` bytes of payloads are kept in memory.
-    pub(crate) fn new(watermark: CommitTs, oracle_ts: CommitTs, cached_bytes_limit: usize) -> Self {
+    pub fn new(watermark: CommitTs, oracle_ts: CommitTs, cached_bytes_limit: usize) -> Self {
         Pairing {
             watermark,
             oracle_ts: oracle_ts.max(watermark),
@@ -153,13 +153,13 @@ impl Pairing {
     }
 
     /// Marks all prewrites so far as acknowledged. Call this before the writer acknowledges them.
-    pub(crate) fn mark_acknowledged(&mut self) {
+    pub fn mark_acknowledged(&mut self) {
         self.acknowledged_below = self.next_number;
     }
 
     /// Adds a timestamp that the oracle issued before this call. All transactions whose prewrites are not
     /// acknowledged yet will commit above this timestamp.
-    pub(crate) fn offer(&mut self, ts: CommitTs) {
+    pub fn offer(&mut self, ts: CommitTs) {
         if ts > self.oracle_ts {
             if self.ahead > 0 {
                 let after = Bound::Excluded(RecordId::last_at(self.oracle_ts));
@@ -180,25 +180,25 @@ impl Pairing {
     }
 
     /// Adds a commit that recovery has found, even if it is at or below the watermark.
-    pub(crate) fn recover_commit(&mut self, finished: FinishedRecord) {
+    pub fn recover_commit(&mut self, finished: FinishedRecord) {
         self.insert_commit(finished);
     }
 
     /// Adds a prewrite with a lost outcome that recovery has found.
-    pub(crate) fn recover_lost_outcome(&mut self, start_ts: StartTs, range: Range, info: PrewriteInfo) {
+    pub fn recover_lost_outcome(&mut self, start_ts: StartTs, range: Range, info: PrewriteInfo) {
         self.lost_outcomes.insert(start_ts, LostOutcome { range, info });
     }
 
     /// Marks all prewrites so far as recovered: an earlier process may have acknowledged them, and their
     /// arrival times are unknown. Call this once recovery has added all unresolved prewrites.
-    pub(crate) fn mark_prewrites_recovered(&mut self) {
+    pub fn mark_prewrites_recovered(&mut self) {
         self.recovered_below = self.next_number;
         self.awaits_first_offer = !self.unresolved.is_empty();
         self.mark_acknowledged();
     }
 
     /// Adds a late commit as a gap.
-    pub(crate) fn add_late_commit(
+    pub fn add_late_commit(
         &mut self,
         start_ts: StartTs,
         commit_ts: CommitTs,
@@ -213,7 +213,7 @@ impl Pairing {
     ///
     /// Call this only after all writes so far are synced, and repeat it until it returns `None`. The
     /// watermark never stops between records with the same commit_ts.
-    pub(crate) fn advance(&mut self, max_bytes: u64) -> Option<Advance> {
+    pub fn advance(&mut self, max_bytes: u64) -> Option<Advance> {
         let oldest_unresolved = self.oldest_unresolved_number();
         let target = self.candidates.take_reached(oldest_unresolved);
         let mut records: Vec<FinishedRecord> = Vec::new();
@@ -259,7 +259,7 @@ impl Pairing {
     /// Removes a gap that [`Pairing::advance`] has added for a commit without a prewrite. Call this if `log`
     /// has the record. That can happen after a restart, because the store deletes a prewrite before its
     /// marker.
-    pub(crate) fn found_in_log(&mut self, record: RecordId) {
+    pub fn found_in_log(&mut self, record: RecordId) {
         self.gap_commits.remove(&record);
         self.gap_commit_starts.remove(&record.start_ts);
         self.passed.insert(record.start_ts, record.commit_ts);
@@ -267,7 +267,7 @@ impl Pairing {
 
     /// Forgets the transactions that the watermark had passed before the previous call, because their records
     /// are flushed by now. Call this when a flush of `log` begins.
-    pub(crate) fn forget_flushed(&mut self) {
+    pub fn forget_flushed(&mut self) {
         self.passed_before_flush = std::mem::take(&mut self.passed);
     }
 

@@ -11,7 +11,7 @@ use crate::Unresolved;
 use crate::format::location::{MarkerLocation, PrewriteLocation};
 
 impl Pairing {
-    pub(crate) fn watermark(&self) -> CommitTs {
+    pub fn watermark(&self) -> CommitTs {
         self.watermark
     }
 
@@ -30,7 +30,7 @@ impl Pairing {
     }
 
     /// The number of commits above the last timestamp that the oracle is known to have issued.
-    pub(crate) fn commits_ahead(&self) -> usize {
+    pub fn commits_ahead(&self) -> usize {
         self.ahead
     }
 
@@ -90,7 +90,7 @@ impl Pairing {
     }
 
     /// The first `limit` unresolved prewrites, in order of arrival.
-    pub(crate) fn unresolved(&self, limit: usize, now: Duration) -> Vec<Unresolved> {
+    pub fn unresolved(&self, limit: usize, now: Duration) -> Vec<Unresolved> {
         self.arrivals
             .iter()
             .filter_map(|(number, start_ts)| {
@@ -102,7 +102,7 @@ impl Pairing {
     }
 
     /// Records that a client has reported a rollback of an unresolved prewrite. Returns the prewrite.
-    pub(crate) fn report_rollback(&mut self, start_ts: StartTs, now: Duration) -> Option<Unresolved> {
+    pub fn report_rollback(&mut self, start_ts: StartTs, now: Duration) -> Option<Unresolved> {
         self.unresolved.get_mut(&start_ts)?.rolled_back = true;
         Some(self.describe(start_ts, self.unresolved.get(&start_ts)?, now))
     }
@@ -129,7 +129,7 @@ impl Pairing {
 
     /// Returns up to `limit` gaps in `range` that late commits or missing prewrites caused, in order. Adjacent
     /// gaps with the same reason are merged.
-    pub(crate) fn commit_gaps(&self, range: Range, limit: usize) -> Vec<Gap> {
+    pub fn commit_gaps(&self, range: Range, limit: usize) -> Vec<Gap> {
         let mut gaps: Vec<Gap> = Vec::new();
         let bounds = (
             Bound::Excluded(RecordId::last_at(range.after)),
@@ -153,7 +153,7 @@ impl Pairing {
     }
 
     /// The gaps of lost outcomes that overlap `range`.
-    pub(crate) fn lost_gaps(&self, range: Range) -> Vec<Gap> {
+    pub fn lost_gaps(&self, range: Range) -> Vec<Gap> {
         let ranges = self.lost_outcomes.values().map(|lost| lost.range).filter(|lost| lost.overlaps(range));
         ranges.map(|range| Gap { range, reason: GapReason::LostOutcome }).collect()
     }

@@ -7,17 +7,17 @@ use crate::format::location::{MarkerLocation, PrewriteLocation};
 
 /// Describes a stored prewrite. The payload itself is usually only on the disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct PrewriteInfo {
-    pub(crate) schema_version: SchemaVersion,
-    pub(crate) ddl: bool,
+pub struct PrewriteInfo {
+    pub schema_version: SchemaVersion,
+    pub ddl: bool,
     /// Whether the prewrite has a primary key.
-    pub(crate) has_key: bool,
-    pub(crate) location: PrewriteLocation,
-    pub(crate) payload_len: u64,
+    pub has_key: bool,
+    pub location: PrewriteLocation,
+    pub payload_len: u64,
     /// The CRC-32 of the first fragment of the payload.
-    pub(crate) checksum: u32,
+    pub checksum: u32,
     /// The payload, if it has only one fragment and the cache has room. Otherwise the store reads it back.
-    pub(crate) cached_payload: Option<Bytes>,
+    pub cached_payload: Option<Bytes>,
 }
 
 impl PrewriteInfo {
@@ -42,7 +42,7 @@ pub(crate) fn short_extra(extra: &Bytes) -> ShortExtra {
 
 /// What kind of record a commit leads to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum RecordKind {
+pub enum RecordKind {
     /// A transaction with a prewrite and a commit.
     Transaction(PrewriteInfo),
     /// A commit without its prewrite. Readers learn that a record is missing there.
@@ -52,16 +52,16 @@ pub(crate) enum RecordKind {
 
 /// A committed transaction, to be written into the column family `log`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct FinishedRecord {
-    pub(crate) commit_ts: CommitTs,
-    pub(crate) start_ts: StartTs,
-    pub(crate) extra: ShortExtra,
-    pub(crate) marker_location: MarkerLocation,
-    pub(crate) kind: RecordKind,
+pub struct FinishedRecord {
+    pub commit_ts: CommitTs,
+    pub start_ts: StartTs,
+    pub extra: ShortExtra,
+    pub marker_location: MarkerLocation,
+    pub kind: RecordKind,
 }
 
 impl FinishedRecord {
-    pub(crate) fn id(&self) -> RecordId {
+    pub fn id(&self) -> RecordId {
         RecordId { commit_ts: self.commit_ts, start_ts: self.start_ts }
     }
 }

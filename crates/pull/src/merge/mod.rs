@@ -22,8 +22,9 @@ use crate::pump::spool::same_payload;
 use crate::record::BudgetedRecord;
 use crate::{Error, RecordBatch};
 
+/// The members of a stream, with their records that are not returned yet.
 #[derive(Debug)]
-pub(crate) struct Merge {
+pub struct Merge {
     members: BTreeMap<NodeId, MemberQueue>,
     /// Every record up to this id was returned.
     returned_through: RecordId,
@@ -34,7 +35,8 @@ pub(crate) struct Merge {
 }
 
 impl Merge {
-    pub(crate) fn new(after: CommitTs, through: Option<CommitTs>) -> Self {
+    /// Creates a merge of the range `(after, through]`, without members.
+    pub fn new(after: CommitTs, through: Option<CommitTs>) -> Self {
         Merge {
             members: BTreeMap::new(),
             returned_through: RecordId::last_at(after),
@@ -46,7 +48,7 @@ impl Merge {
 
     /// Adds a member, and returns the position after which to read its records. A new member starts at the merge's position. A member that
     /// left and joins again continues where it stopped.
-    pub(crate) fn add_member(&mut self, id: &NodeId) -> RecordId {
+    pub fn add_member(&mut self, id: &NodeId) -> RecordId {
         let returned_through = self.returned_through;
         let member = self.members.entry(id.clone()).or_insert_with(|| MemberQueue::new(returned_through));
         (member.is_live, member.is_replica) = (true, false);
@@ -65,7 +67,7 @@ impl Merge {
     ///
     /// # Errors
     /// [`Error::LateRecord`] for a record that the stream has passed, [`Error::InvalidResponse`] for one out of order.
-    pub(crate) fn add_records(
+    pub fn add_records(
         &mut self,
         id: &NodeId,
         records: impl IntoIterator<Item = BudgetedRecord>,
@@ -102,7 +104,7 @@ impl Merge {
     ///
     /// # Errors
     /// [`Error::PayloadConflict`] if two pumps have different payloads for one transaction.
-    pub(crate) fn next_batch(&mut self, max_bytes: usize) -> Result<Option<RecordBatch>, Error> {
+    pub fn next_batch(&mut self, max_bytes: usize) -> Result<Option<RecordBatch>, Error> {
         let Some(returnable_through) = self.returnable_through() else { return Ok(None) };
         if self.has_ended || returnable_through < self.returned_through {
             return Ok(None);
@@ -138,7 +140,7 @@ impl Merge {
     }
 
     /// The commit_ts up to which all records were returned.
-    pub(crate) fn position(&self) -> CommitTs {
+    pub fn position(&self) -> CommitTs {
         self.returned_through.complete_through()
     }
 
@@ -189,7 +191,7 @@ impl Merge {
 /// The methods for replicas.
 impl Merge {
     /// Like [`Merge::add_member`], for a replica.
-    pub(crate) fn add_replica(&mut self, id: &NodeId) -> RecordId {
+    pub fn add_replica(&mut self, id: &NodeId) -> RecordId {
         let after = self.add_member(id);
         if let Some(member) = self.members.get_mut(id) {
             member.is_replica = true;
@@ -198,7 +200,7 @@ impl Merge {
     }
 
     /// Notes where a replica lacks records. Call this before `add_records` moves its position past the gaps.
-    pub(crate) fn add_gaps(&mut self, id: &NodeId, gaps: Vec<Gap>) {
+    pub fn add_gaps(&mut self, id: &NodeId, gaps: Vec<Gap>) {
         let position = self.position();
         if let Some(member) = self.members.get_mut(id) {
             member.add_gaps(gaps, position);
@@ -227,7 +229,7 @@ impl Merge {
     /// If all live replicas lack the next records, returns that gap. Names the replica whose gap ends first.
     ///
     /// A replica that is down may still have the records. So the stream waits for it.
-    pub(crate) fn gap_of_all_replicas(&self) -> Option<(NodeId, Gap)> {
+    pub fn gap_of_all_replicas(&self) -> Option<(NodeId, Gap)> {
         let position = self.returned_through;
         let after = position.complete_through();
         if self.through.is_some_and(|through| after >= through) || self.replicas_through()? > position {
@@ -241,7 +243,7 @@ impl Merge {
     }
 
     /// Lets the stream pass the gaps of a replica up to `through`.
-    pub(crate) fn accept_gap(&mut self, id: &NodeId, through: CommitTs) {
+    pub fn accept_gap(&mut self, id: &NodeId, through: CommitTs) {
         if let Some(member) = self.members.get_mut(id) {
             member.accept_gaps(through);
         }

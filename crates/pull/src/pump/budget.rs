@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 
 /// A number of bytes that can be reserved.
 #[derive(Debug)]
-pub(crate) struct ByteBudget {
+pub struct ByteBudget {
     state: Mutex<State>,
     bytes_released: Notify,
 }
@@ -31,7 +31,8 @@ pub(crate) struct Permit {
 }
 
 impl ByteBudget {
-    pub(crate) fn new(limit: usize) -> Arc<Self> {
+    /// Creates a budget of `limit` bytes.
+    pub fn new(limit: usize) -> Arc<Self> {
         Arc::new(ByteBudget { state: Mutex::new(State { limit, used: 0 }), bytes_released: Notify::new() })
     }
 

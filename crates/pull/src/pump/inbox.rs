@@ -13,7 +13,7 @@ use crate::{Error, LastSeenStore};
 
 /// The received records of one pump, and the state of the task that receives them.
 #[derive(Debug)]
-pub(crate) struct Inbox {
+pub struct Inbox {
     pub(crate) member: Member,
     state: Mutex<State>,
     /// Wakes the stream.
@@ -22,12 +22,13 @@ pub(crate) struct Inbox {
 
 /// What a member has sent since the stream last looked.
 #[derive(Debug)]
-pub(crate) struct Received {
-    pub(crate) records: Vec<BudgetedRecord>,
+pub struct Received {
+    /// New records, in order.
+    pub records: Vec<BudgetedRecord>,
     /// New gaps of a replica.
-    pub(crate) gaps: Vec<Gap>,
+    pub gaps: Vec<Gap>,
     /// Every record up to this id was received, except in gaps.
-    pub(crate) through: RecordId,
+    pub through: RecordId,
 }
 
 #[derive(Debug)]
@@ -47,7 +48,8 @@ struct State {
 }
 
 impl Inbox {
-    pub(crate) fn new(
+    /// Creates the inbox of a member that has sent all records up to `after`.
+    pub fn new(
         member: Member,
         after: RecordId,
         store: Option<LastSeenStore>,
@@ -72,7 +74,7 @@ impl Inbox {
     ///
     /// # Errors
     /// The error that ended the receiving task.
-    pub(crate) fn take_records(&self, stream_position: CommitTs) -> Result<Received, Error> {
+    pub fn take_records(&self, stream_position: CommitTs) -> Result<Received, Error> {
         let mut state = self.state.lock();
         state.stream_position = stream_position;
         // Return the records that were received before the error first.
@@ -86,7 +88,7 @@ impl Inbox {
     }
 
     /// Notes that a replica lacks records. Call this before its position passes the start of the gap.
-    pub(crate) fn add_gap(&self, mut gap: Gap) {
+    pub fn add_gap(&self, mut gap: Gap) {
         let mut state = self.state.lock();
         gap.range.after = gap.range.after.max(state.received_through.complete_through());
         state.gaps.extend(Some(gap).filter(|gap| !gap.range.is_empty()));
@@ -94,7 +96,7 @@ impl Inbox {
     }
 
     /// Skips the records that the stream has already got from other replicas.
-    pub(crate) fn skip_to_stream(&self) {
+    pub fn skip_to_stream(&self) {
         let position = self.state.lock().stream_position;
         self.advance(position);
     }
@@ -110,7 +112,7 @@ impl Inbox {
     }
 
     /// The commit_ts up to which every record was received.
-    pub(crate) fn position(&self) -> CommitTs {
+    pub fn position(&self) -> CommitTs {
         self.received_through().complete_through()
     }
 

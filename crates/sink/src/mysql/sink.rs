@@ -338,23 +338,7 @@ impl MySqlSink {
         // With `late_rows`, the keyless changes may be the net changes of many records. The saved row progress is
         // correct only once all of them are applied, so keep them in one transaction.
         let max_changes = if self.options.late_rows { usize::MAX } else { MAX_KEYLESS_CHANGES };
-        for chunk in batch.keyless.chunks(max_changes) {
-            let Some(last) = chunk.last() else { continue };
-            let mut names: Vec<TableName> = Vec::new();
-            for row in chunk {
-                let name = TableName::of(&row.layout.table);
-                if !names.contains(&name) {
-                    names.push(name);
-                }
-            }
-            let transaction = ProgressTransaction {
-                parts: progress_transaction::plan_parts(chunk, limits)?,
-                location: last.layout.location_at(last.commit_ts),
-                progress_after: Some(last.progress_after),
-            };
-            jobs.push((Job::ProgressTransaction(transaction), Claim::KeylessTables(names)));
-        }
-        Ok(())
+        plan_keyless(&batch.keyless, max_changes, limits, jobs)
     }
 
     pub(crate) async fn close(mut self) {
@@ -397,6 +381,32 @@ fn name_and_definition<'a>(table: &'a KeyedTable<'_>) -> Option<(TableName, &'a 
         KeyedTable::OneByOne(changes) => &changes.first()?.layout,
     };
     Some((TableName::of(&layout.table), &layout.table.table))
+}
+
+/// Plans the changes of keyless tables, in transactions of at most `max_changes` changes.
+pub(crate) fn plan_keyless(
+    changes: &[OrderedChange<'_>],
+    max_changes: usize,
+    limits: Limits,
+    jobs: &mut Vec<PlannedJob>,
+) -> Result<(), Error> {
+    for chunk in changes.chunks(max_changes) {
+        let Some(last) = chunk.last() else { continue };
+        let mut names: Vec<TableName> = Vec::new();
+        for row in chunk {
+            let name = TableName::of(&row.layout.table);
+            if !names.contains(&name) {
+                names.push(name);
+            }
+        }
+        let transaction = ProgressTransaction {
+            parts: progress_transaction::plan_parts(chunk, limits)?,
+            location: last.layout.location_at(last.commit_ts),
+            progress_after: Some(last.progress_after),
+        };
+        jobs.push((Job::ProgressTransaction(transaction), Claim::KeylessTables(names)));
+    }
+    Ok(())
 }
 
 /// Merges all row changes into one transaction.

@@ -1,0 +1,24 @@
+//! The parts without I/O that `crates/simulation` runs. Nothing else may use them from here.
+
+use std::sync::Arc;
+
+use binlog_types::CommitTs;
+
+pub use crate::merge::Merge;
+pub use crate::pump::budget::ByteBudget;
+use crate::pump::feed::RecordFeed;
+pub use crate::pump::inbox::Inbox;
+use crate::pump::receiver::Receiver;
+use crate::{Error, Feed};
+
+/// Receives the messages of one connection into `inbox`. Needs no runtime, because it spools nothing.
+pub async fn receive(
+    feed: Feed,
+    inbox: Arc<Inbox>,
+    memory_budget: Arc<ByteBudget>,
+    through: Option<CommitTs>,
+) -> Result<(), Error> {
+    let disk_budget = ByteBudget::new(0);
+    let receiver = Receiver { inbox, memory_budget, disk_budget, spool_dir: None, through, observer: None };
+    receiver.receive(RecordFeed::Other(feed)).await
+}

@@ -1,0 +1,8 @@
+//! The parts without I/O that `crates/simulation` runs. Nothing else may use them from here.
+
+pub use crate::format::location::{MarkerLocation, PrewriteLocation};
+pub use crate::pairing::Pairing;
+pub use crate::pairing::actions::{
+    CommitAction, LostOutcomeAction, OldCommitAction, PrewriteAction, RollbackAction,
+};
+pub use crate::pairing::record::{FinishedRecord, PrewriteInfo, RecordKind};
