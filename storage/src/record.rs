@@ -46,8 +46,8 @@ pub enum Write {
     CommitUnlessLate(Commit),
     /// A transaction has rolled back.
     Rollback(StartTs),
-    /// The outcome of a prewrite can no longer be determined. The prewrite becomes a gap, unless the outcome
-    /// arrives after all.
+    /// The outcome of a prewrite can no longer be determined. The prewrite becomes a gap, unless its commit
+    /// arrives after all. A rollback does not remove the gap.
     OutcomeLost {
         /// The start_ts of the transaction.
         start_ts: StartTs,

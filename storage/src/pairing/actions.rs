@@ -38,8 +38,9 @@ pub enum OldCommitAction {
 #[derive(Debug, PartialEq, Eq)]
 pub enum RollbackAction {
     DeletePrewrite(PrewriteLocation),
-    /// Delete the prewrite and its lost-outcome marker.
-    DeletePrewriteAndMarker(PrewriteLocation),
+    /// The outcome is lost, and stays so. TiDB also reports a rollback when it does not know whether its commit
+    /// succeeded, and TiKV can no longer confirm it.
+    KeepGap,
     NoPrewrite,
 }
 

@@ -153,8 +153,8 @@ impl Pairing {
             self.release_payload(&unresolved.info);
             return Ok(RollbackAction::DeletePrewrite(unresolved.info.location));
         }
-        if let Some(lost) = self.lost_outcomes.remove(&start_ts) {
-            return Ok(RollbackAction::DeletePrewriteAndMarker(lost.info.location));
+        if self.lost_outcomes.contains_key(&start_ts) {
+            return Ok(RollbackAction::KeepGap);
         }
         match self.commit_ts_of(start_ts).or_else(|| self.gap_commit_starts.get(&start_ts).copied()) {
             Some(commit_ts) => Err(Error::Conflict {

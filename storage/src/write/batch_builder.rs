@@ -353,9 +353,8 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
     fn add_rollback(&mut self, start_ts: StartTs) -> WriteResult {
         match self.pairing.add_rollback(start_ts)? {
             RollbackAction::DeletePrewrite(location) => self.delete_prewrite(start_ts, location),
-            RollbackAction::DeletePrewriteAndMarker(location) => {
-                self.delete_prewrite(start_ts, location);
-                self.batch.delete(Cf::Commit, &commit_key(start_ts));
+            RollbackAction::KeepGap => {
+                tracing::debug!(%start_ts, "a rollback of a transaction whose outcome is lost; the gap stays")
             }
             RollbackAction::NoPrewrite => {
                 tracing::debug!(%start_ts, "a rollback without prewrite")

@@ -174,11 +174,12 @@ fn a_lost_outcome_is_a_gap_over_restarts_and_frees_the_watermark() {
     store.close().unwrap();
     let store = open(dir.path());
     check(&store, &[10, 11]);
+    // TiDB also reports a rollback when it does not know whether its commit succeeded.
     store.write(rollback(11)).unwrap();
+    check(&store, &[10, 11]);
     store.close().unwrap();
     let store = open(dir.path());
-    check(&store, &[10]);
-    assert_eq!(store.lookup(Ts::new(11)).unwrap(), []);
+    check(&store, &[10, 11]);
     store.gc(CommitTs::new(30)).unwrap();
     barrier(&store);
     assert_eq!(store.gaps(), []);

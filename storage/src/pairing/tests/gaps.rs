@@ -87,7 +87,7 @@ fn a_late_commit_is_refused_and_stays_as_a_gap() {
 }
 
 #[test]
-fn a_lost_outcome_is_a_gap_until_it_is_found() {
+fn a_lost_outcome_is_a_gap_until_its_commit_arrives() {
     let gap = |after, through| Gap {
         range: Range { after: commit(after), through: commit(through) },
         reason: GapReason::LostOutcome,
@@ -106,17 +106,18 @@ fn a_lost_outcome_is_a_gap_until_it_is_found() {
     assert!(state.payload_cache_bytes() < before);
     assert_eq!(state.lose_outcome(start(10), commit(30)), LostOutcomeAction::NoPrewrite);
     assert_eq!(gaps(&state), [gap(10, 30), gap(11, 30), gap(12, 30), gap(13, 30)]);
-    // A repeated prewrite changes nothing. An outcome that arrives in time closes the gap.
+    // A repeated prewrite changes nothing. A commit that arrives in time closes the gap. A rollback does not.
     assert_eq!(p(&mut state, 10), Ok(PrewriteAction::AlreadyStored));
-    assert_eq!(state.add_rollback(start(11)), Ok(RollbackAction::DeletePrewriteAndMarker(LOCATION)));
+    assert_eq!(state.add_rollback(start(11)), Ok(RollbackAction::KeepGap));
     assert_eq!(c(&mut state, 12, 20), Ok(CommitAction::Store { replaces_lost: true }));
     assert_eq!(advance_fully(&mut state), (vec![20, 50], 50), "the watermark waits for none of them");
-    assert_eq!(gaps(&state), [gap(10, 30), gap(13, 30)]);
+    assert_eq!(gaps(&state), [gap(10, 30), gap(11, 30), gap(13, 30)]);
     // A late commit narrows the gap to its commit_ts.
     assert_eq!(c(&mut state, 13, 25), Ok(CommitAction::LookIntoLog));
     assert_eq!(state.add_old_commit(start(13), commit(25), false), OldCommitAction::RefuseLate);
-    assert_eq!(gaps(&state)[1].range, Range { after: commit(24), through: commit(25) });
-    let gone = [start(13), start(10)].map(|start_ts| ForgottenGap { start_ts, location: LOCATION });
+    assert_eq!(gaps(&state)[2].range, Range { after: commit(24), through: commit(25) });
+    let gone =
+        [start(13), start(10), start(11)].map(|start_ts| ForgottenGap { start_ts, location: LOCATION });
     assert_eq!(state.take_gaps_through(commit(30)), gone);
     assert!(gaps(&state).is_empty());
 }
