@@ -27,7 +27,7 @@ const MAY_IMPORT_PROGRAMS: &[&str] = &["binlog-tools", "binlog-bench", "binlog-c
 
 /// Crates that are no part of the product.
 const NOT_SHIPPED: &[&str] =
-    &["binlog-bench", "binlog-e2e", "binlog-rules", "binlog-testdisk", "binlog-testkit"];
+    &["binlog-bench", "binlog-e2e", "binlog-rules", "binlog-simulation", "binlog-testdisk", "binlog-testkit"];
 
 /// Finds the chain of crates through which `from` links `to`.
 fn chain(linked: &BTreeMap<String, BTreeSet<String>>, from: &str, to: &str) -> Option<Vec<String>> {

@@ -8,7 +8,7 @@ use binlog_proto::cdcpb::{ChangeDataEvent, Event, ResolvedTs};
 use binlog_proto::metapb;
 use binlog_types::CommitTs;
 
-use crate::model::{limit, take};
+use crate::support::{limit, take};
 
 const NOW: Duration = Duration::ZERO;
 

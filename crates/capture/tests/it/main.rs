@@ -1,12 +1,11 @@
-//! Reads the change feed of a model of TiKV, and recordings of a real one.
+//! Reads the change feed of a fake TiKV, and recordings of a real one. `crates/simulation` has the random schedules.
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "helpers of tests")]
 
 mod bad_messages;
 mod dead_transactions;
-mod model;
-mod random_schedules;
 mod recordings;
 mod stream;
+mod support;
 
 /// Runs a test with some random seeds, and prints each. `BINLOG_SEED` repeats a run.
 fn with_seeds(count: usize, test: impl Fn(u64)) {

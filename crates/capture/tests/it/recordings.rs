@@ -9,7 +9,7 @@ use bytes::Bytes;
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 
-use crate::model::{Transactions, limit, take};
+use crate::support::{Transactions, limit, take};
 use crate::with_seeds;
 
 /// Plays a frame to the client, and executes what the client then asks for.

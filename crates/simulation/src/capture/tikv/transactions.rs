@@ -12,8 +12,7 @@ use rand::Rng as _;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
 
-use super::encode;
-use super::regions::Regions;
+use super::regions::{Regions, encode};
 
 pub(crate) type Key = Vec<u8>;
 type Value = Option<Box<[u8]>>;
@@ -78,7 +77,7 @@ pub(crate) struct Transactions {
     keys: BTreeMap<Key, Versions>,
     running: BTreeMap<u64, Transaction>,
     /// All committed changes that have an effect.
-    pub(crate) committed: super::Transactions,
+    pub(crate) committed: BTreeMap<RecordId, BTreeMap<Box<[u8]>, Images>>,
 }
 
 impl Transactions {

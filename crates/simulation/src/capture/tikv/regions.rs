@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound::{Included, Unbounded};
 
 use binlog_capture::KeyRange;
+use binlog_catalog::codec::encode_bytes_key;
 use binlog_proto::metapb;
 use bytes::Bytes;
 
@@ -119,4 +120,11 @@ impl Regions {
         });
         described.collect()
     }
+}
+
+/// Encodes a key as in region boundaries.
+pub(crate) fn encode(key: &[u8]) -> Bytes {
+    let mut encoded = Vec::new();
+    encode_bytes_key(&mut encoded, key);
+    encoded.into()
 }

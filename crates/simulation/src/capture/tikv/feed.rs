@@ -11,8 +11,7 @@ use rand::Rng as _;
 use rand::rngs::SmallRng;
 use rand::seq::SliceRandom as _;
 
-use super::encode;
-use super::regions::Regions;
+use super::regions::{Regions, encode};
 
 const MAX_WAITING: usize = 100;
 
@@ -54,7 +53,13 @@ impl Feed {
         Feed { subscriptions: Vec::new(), streams: BTreeMap::new(), multiplexing }
     }
 
-    pub(crate) fn subscribe(&mut self, request: Request, regions: &Regions, rng: &mut SmallRng) {
+    pub(crate) fn subscribe(
+        &mut self,
+        request: Request,
+        regions: &Regions,
+        is_forgotten: bool,
+        rng: &mut SmallRng,
+    ) {
         let leader = |store_id| NotLeader { leader: Some(Peer { id: 7, store_id }), ..NotLeader::default() };
         let stream = self.streams.entry(request.store).or_default();
         let same = |other: &Subscription| {
@@ -80,7 +85,7 @@ impl Feed {
                 Error { congested: Some(Congested::default()), ..Error::default() }
             }
             Some(_) => {
-                let state = if rng.random_bool(0.01) { State::Silent } else { State::Queued };
+                let state = if is_forgotten { State::Silent } else { State::Queued };
                 self.subscriptions.push(Subscription { request, state });
                 return;
             }
