@@ -9,7 +9,8 @@
 //! A file consists of blocks. A block has entries, each with a header: checksum (4 bytes), length (2), type (1).
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use crate::Error;
@@ -18,6 +19,8 @@ const BLOCK_BYTES: usize = 32 << 10;
 const HEADER_BYTES: usize = 7;
 /// A disk writes a sector completely or not at all.
 const SECTOR_BYTES: usize = 512;
+/// As a length: the whole file.
+const WHOLE: u64 = u64::MAX;
 
 /// Ends each synced write. RocksDB begins the next write only after the sync. So if an entry follows this mark, all bytes
 /// before it were durable.
@@ -33,7 +36,15 @@ pub(super) struct TornEnd {
 impl TornEnd {
     pub(super) fn cut_off(&self) -> Result<(), Error> {
         let TornEnd { path, offset } = self;
-        tracing::warn!(file = %path.display(), offset, "cutting off writes that a power failure has interrupted");
+        // A disk that has lost a synced sector at the end leaves the same bytes. So keep them.
+        let copy = path.with_file_name(format!("cut-off-{}", path.file_name().unwrap_or_default().display()));
+        let save = || {
+            let (mut from, mut to) = (File::open(path)?, File::create(&copy)?);
+            from.seek(SeekFrom::Start(*offset))?;
+            io::copy(&mut from, &mut to).and_then(|_| to.sync_all())
+        };
+        save().map_err(file_error(&copy))?;
+        tracing::warn!(file = %path.display(), offset, copy = %copy.display(), "cutting off writes that a power failure has interrupted");
         let file = OpenOptions::new().write(true).open(path);
         file.and_then(|file| file.set_len(*offset).and_then(|()| file.sync_all())).map_err(file_error(path))
     }
@@ -54,19 +65,21 @@ pub(super) fn check(dir: &Path) -> Result<Vec<TornEnd>, Error> {
 pub(super) fn check_manifest(dir: &Path) -> Result<Vec<TornEnd>, Error> {
     // RocksDB reports a damaged file CURRENT itself.
     let current = fs::read_to_string(dir.join("CURRENT")).unwrap_or_default();
-    // The MANIFEST needs no marks, because each of its writes is synced.
+    // The MANIFEST has no marks. RocksDB syncs it after each entry or small group of entries, so any later entry counts.
     check_files(dir, &list(dir, |name| Some(name) == current.strip_suffix('\n'))?, &[])
 }
 
 fn check_files(dir: &Path, files: &[PathBuf], mark: &[u8]) -> Result<Vec<TornEnd>, Error> {
     let mut torn_ends = Vec::new();
     for (index, path) in files.iter().enumerate() {
-        let Some((offset, damage)) = first_damage(path)? else { continue };
+        // A running pump may append to the file, so both searches must end at the same place.
+        let len = fs::metadata(path).map_or(WHOLE, |metadata| metadata.len());
+        let Some((offset, damage)) = first_damage(path, len)? else { continue };
         // A sync covers the earlier files, too.
         let later_files = if damage == Damage::EndsEarly { &[] } else { &files[index + 1..] };
-        let mut was_durable = damage == Damage::Changed || has_synced_write(path, offset, mark)?;
+        let mut was_durable = damage == Damage::Changed || has_synced_write(path, offset..len, mark)?;
         for later in later_files {
-            was_durable = was_durable || has_synced_write(later, 0, mark)?;
+            was_durable = was_durable || has_synced_write(later, 0..WHOLE, mark)?;
         }
         if was_durable {
             let problem = format!("the entry at offset {offset} of {} is damaged", path.display());
@@ -82,7 +95,7 @@ pub(super) fn copy_without_damage(dir: &Path, to: &Path) -> Result<(), Error> {
     for path in write_ahead_logs(dir)? {
         let copy = to.join(path.file_name().unwrap_or_default());
         let mut file = File::create(&copy).map_err(file_error(&copy))?;
-        let failure = find_in_blocks(&path, |_, block| {
+        let failure = find_in_blocks(&path, WHOLE, |_, block| {
             let intact = intact_bytes(block);
             block[intact..].fill(0);
             file.write_all(block).err()
@@ -103,8 +116,8 @@ enum Damage {
 }
 
 /// The offset of the first damaged entry.
-fn first_damage(path: &Path) -> Result<Option<(u64, Damage)>, Error> {
-    find_in_blocks(path, |start, block| {
+fn first_damage(path: &Path, len: u64) -> Result<Option<(u64, Damage)>, Error> {
+    find_in_blocks(path, len, |start, block| {
         let at = intact_bytes(block);
         let entry = Entry::at(block, at)?;
         let sector_is_lost = |sector: usize| {
@@ -124,10 +137,10 @@ fn first_damage(path: &Path) -> Result<Option<(u64, Damage)>, Error> {
     })
 }
 
-/// Whether a write whose sync has returned ends after the offset `after`.
-fn has_synced_write(path: &Path, after: u64, mark: &[u8]) -> Result<bool, Error> {
-    let found = find_in_blocks(path, |start, block| {
-        let first = usize::try_from((after + 1).saturating_sub(start)).ok()?;
+/// Whether a write whose sync has returned ends within these offsets.
+fn has_synced_write(path: &Path, offsets: Range<u64>, mark: &[u8]) -> Result<bool, Error> {
+    let found = find_in_blocks(path, offsets.end, |start, block| {
+        let first = usize::try_from((offsets.start + 1).saturating_sub(start)).ok()?;
         (first..block.len()).find(|at| {
             block[..*at].ends_with(mark) && Entry::at(block, *at).is_some_and(|entry| entry.is_intact())
         })
@@ -182,15 +195,15 @@ impl<'a> Entry<'a> {
     }
 }
 
-/// Calls `find` with the offset and the bytes of each block, until it finds something.
+/// Calls `find` with the offset and the bytes of each block in the first `len` bytes, until it finds something.
 fn find_in_blocks<T>(
     path: &Path,
+    len: u64,
     mut find: impl FnMut(u64, &mut [u8]) -> Option<T>,
 ) -> Result<Option<T>, Error> {
     let mut search = || {
         let (file, mut block) = (File::open(path)?, Vec::with_capacity(BLOCK_BYTES));
-        // A running pump may append to the file.
-        let len = file.metadata()?.len();
+        let len = file.metadata()?.len().min(len);
         for start in (0..len).step_by(BLOCK_BYTES) {
             block.clear();
             (&file).take((len - start).min(BLOCK_BYTES as u64)).read_to_end(&mut block)?;
