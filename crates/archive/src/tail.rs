@@ -10,7 +10,7 @@ use binlog_types::CommitTs;
 use prost::encoding::decode_varint;
 
 use crate::CorruptRecord;
-use crate::record::{CHECKSUM_LEN, HEADER_LEN, MAGIC, ReadError, RecordReader};
+use crate::record::{CHECKSUM_LEN, HEADER_LEN, MAGIC, MAX_PAYLOAD, ReadError, RecordReader};
 
 /// The type and the commit_ts are the first fields of a payload, and take at most this many bytes.
 const FIRST_FIELDS_LEN: u64 = 13;
@@ -149,6 +149,12 @@ fn correct_bit(first: &[u8], length: u64, difference: u32) -> Option<Vec<u8>> {
 /// Whether the bytes from `offset` to the end of the file are a record that a crash has interrupted: its end is missing, or
 /// has only zeros.
 pub(crate) fn is_interrupted(mut file: &File, offset: u64) -> io::Result<bool> {
+    let mut header = [0; HEADER_LEN];
+    file.read_at(&mut header, offset)?;
+    // A writer corrects this length when a large record is complete. Reading such a record would copy it to a temporary file.
+    if header[..] == [&MAGIC.to_le_bytes()[..], &MAX_PAYLOAD.to_le_bytes()].concat() {
+        return Ok(true);
+    }
     let mut end = [0; CHECKSUM_LEN];
     file.read_at(&mut end, file.metadata()?.len().saturating_sub(CHECKSUM_LEN as u64).max(offset))?;
     file.seek(SeekFrom::Start(offset))?;
