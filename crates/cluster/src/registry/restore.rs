@@ -8,7 +8,7 @@ use super::{Backend, Hold, Listing, Registry, run_blocking};
 use crate::{Error, NodeKind, NodeState, NodeStatus};
 
 impl Registry {
-    /// Like [`Self::listing`], but first puts back the nodes of `known` that are missing and were not offline. Never
+    /// Like [`Self::listing`], but first puts back the nodes of `known` that are missing and were not offline, as paused. Never
     /// replaces an entry.
     ///
     /// # Errors
@@ -19,6 +19,8 @@ impl Registry {
             if listing.nodes.iter().any(|listed| listed.node_id == node.node_id) {
                 continue;
             }
+            // A node that runs corrects its state within seconds. TiDB and new pumps must not wait for one that does not.
+            let node = &NodeStatus { state: NodeState::Paused, ..node.clone() };
             if self.create(kind, node).await? {
                 tracing::warn!(
                     node = %node.node_id, host = node.host,
