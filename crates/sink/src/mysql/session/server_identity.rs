@@ -28,8 +28,8 @@ struct ServerState {
     /// Name of the server. For a cluster whose servers all have the same rows, the name of the cluster.
     name: String,
     is_cluster: bool,
-    /// When the server started. The longer its answer took, the wider this is.
-    started: Range<Instant>,
+    /// When the server started. The longer its answer took, the wider this is. None: it does not say.
+    started: Option<Range<Instant>>,
     /// Whether the server syncs each commit.
     syncs_commits: bool,
 }
@@ -59,9 +59,10 @@ impl ServerState {
                 format!("{host}:{port} (server_id {id}{})", get("server_uuid"))
             }
         };
-        let uptime = Duration::from_secs(get("uptime").parse().unwrap_or(0));
-        let start_from = |time: Instant| time.checked_sub(uptime).unwrap_or(time);
-        let started = start_from(asked)..start_from(Instant::now()) + UPTIME_TOLERANCE;
+        let started = get("uptime").parse().ok().map(|seconds| {
+            let start_from = |time: Instant| time.checked_sub(Duration::from_secs(seconds)).unwrap_or(time);
+            start_from(asked)..start_from(Instant::now()) + UPTIME_TOLERANCE
+        });
         let syncs_commits = !matches!(get("innodb_flush_log_at_trx_commit"), "0" | "2");
         Ok(ServerState { name, is_cluster: cluster_id.is_some(), started, syncs_commits })
     }
@@ -90,8 +91,9 @@ impl ServerInstance {
             return Err(LostCommits::error(format!("{} was replaced by {}", initial.name, current.name)));
         }
         // An earlier start means another server with the same name. In a cluster, that is normal.
-        let is_other_run = current.started.start > initial.started.end
-            || (current.started.end < initial.started.start && !current.is_cluster);
+        let starts = initial.started.as_ref().zip(current.started.as_ref());
+        let is_other_run = starts
+            .is_some_and(|(then, now)| now.start > then.end || (now.end < then.start && !current.is_cluster));
         let syncs_commits = initial.syncs_commits && current.syncs_commits;
         let is_trusted =
             current.name == TIDB_NAME || (syncs_commits && (current.is_cluster || !self.has_checkpoint));

@@ -28,6 +28,8 @@ pub(crate) struct Writer {
     table: String,
     cluster: u64,
     id: String,
+    /// The id that this one has replaced. In a cluster, another server may still show it.
+    earlier_id: Option<String>,
     /// An expression for the start of the locks' names. `None`: the server is TiDB.
     lock_prefix: Option<String>,
 }
@@ -52,10 +54,11 @@ impl Writer {
         let prefix =
             format!("'tidb_binlog ', LEFT(SHA2({}, 256), 24)", literal::text(&format!("{table}{cluster}")));
         let lock_prefix = (DbKind::of_version(&version) != DbKind::TiDb).then_some(prefix);
-        let writer = Writer { table: table.to_owned(), cluster, id, lock_prefix };
+        let mut writer = Writer { table: table.to_owned(), cluster, id, earlier_id: None, lock_prefix };
         writer.take_lock(session).await?;
         // A sink that was killed at this point must not save its id after ours.
         writer.end_other_sessions(session).await?;
+        writer.earlier_id = writer.saved_id(session).await?;
         let sql = format!("replace into {table} values({cluster}, {})", literal::text(&writer.id));
         fetch(session, sql).await?;
         writer.end_other_sessions(session).await?;
@@ -65,13 +68,17 @@ impl Writer {
     /// Lets a new session write, unless a later sink has taken over.
     pub(crate) async fn admit(&self, session: &mut MySqlConnection) -> sqlx::Result<()> {
         self.take_lock(session).await?;
-        let sql = format!("select id from {} where clusterID = {}", self.table, self.cluster);
-        match fetch(session, sql).await?.first() {
-            Some(row) if row.try_get_unchecked::<String, _>(0)? != self.id => {
+        match self.saved_id(session).await? {
+            Some(id) if id != self.id && Some(&id) != self.earlier_id.as_ref() => {
                 Err(sqlx::Error::Configuration(Box::new(TakenOver(self.table.clone()))))
             }
             _ => Ok(()),
         }
+    }
+
+    async fn saved_id(&self, session: &mut MySqlConnection) -> sqlx::Result<Option<String>> {
+        let sql = format!("select id from {} where clusterID = {}", self.table, self.cluster);
+        fetch(session, sql).await?.first().map(|row| row.try_get_unchecked(0)).transpose()
     }
 
     async fn take_lock(&self, session: &mut MySqlConnection) -> sqlx::Result<()> {
