@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::routing::get;
 use binlog_cli::tls::Handshake;
-use binlog_sink::{Sink, SinkOptions, TableMapper};
+use binlog_sink::{MapperError, Sink, SinkOptions, TableMapper};
 use binlog_types::SystemClock;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
@@ -33,7 +33,25 @@ pub(crate) async fn run(settings: Settings, stop: CancellationToken) -> Result<(
     let mut lock = lock?;
     tokio::select! {
         error = lock.keep() => Err(error),
-        result = Box::pin(apply_topic(settings, metrics, stop)) => result,
+        result = Box::pin(apply_across_restarts(settings, metrics, stop)) => result,
+    }
+}
+
+/// Starts again from the destination's checkpoint whenever the destination may have lost changes.
+async fn apply_across_restarts(
+    settings: Arc<Settings>,
+    metrics: Arc<Metrics>,
+    stop: CancellationToken,
+) -> Result<(), Error> {
+    loop {
+        match Box::pin(apply_topic(Arc::clone(&settings), Arc::clone(&metrics), stop.clone())).await {
+            Err(Error::ApplyFailed { source, .. } | Error::Mapping(MapperError::Sink { source, .. }))
+                if source.may_have_lost_rows() && !stop.is_cancelled() =>
+            {
+                tracing::warn!(error = %source, "the destination may have lost changes; starting again from the checkpoint that it has");
+            }
+            result => return result,
+        }
     }
 }
 
