@@ -51,7 +51,8 @@ pub enum Error {
     /// The registry knows a position of this drainer, but the destination has no checkpoint.
     #[error(
         "the destination has no checkpoint, but this drainer has replicated up to commit_ts {position}. A start at the present would skip \
-         binlogs. Check that this is the right destination. Then set -initial-commit-ts to the commit_ts up to which it has the data"
+         binlogs. Check that this is the right destination. Then set -initial-commit-ts to the commit_ts up to which it has the data. \
+         To start at the present on purpose, first run `binlogctl update-drainer -node-id ID -state offline`"
     )]
     CheckpointLost {
         /// The position in the registry.

@@ -54,12 +54,8 @@ pub async fn run(config: Config, shutdown: impl Future<Output = ()>) -> Result<(
         let reopening_since = Instant::now();
         drainer = loop {
             match Drainer::start(config.clone()).await {
-                // After a failover, the new server may need some time.
-                Err(Error::DestinationUnavailable(error))
-                    if (error.is_retryable() || error.may_have_lost_rows())
-                        && reopening_since.elapsed() < REOPEN_TIMEOUT =>
-                {
-                    tracing::warn!(%error, "the destination is not available yet; trying again");
+                Err(error) if may_pass(&error) && reopening_since.elapsed() < REOPEN_TIMEOUT => {
+                    tracing::warn!(%error, "cannot start again yet; trying again");
                     tokio::select! {
                         () = &mut shutdown => return Ok(()),
                         () = tokio::time::sleep(Duration::from_secs(1)) => {}
@@ -68,6 +64,15 @@ pub async fn run(config: Config, shutdown: impl Future<Output = ()>) -> Result<(
                 result => break result?,
             }
         };
+    }
+}
+
+/// Whether a later start may succeed. After a failover, the new server may need some time.
+fn may_pass(error: &Error) -> bool {
+    match error {
+        Error::DestinationUnavailable(error) => error.is_retryable() || error.may_have_lost_rows(),
+        Error::ClusterUnavailable { source, .. } => source.is_retryable(),
+        _ => false,
     }
 }
 
