@@ -325,14 +325,14 @@ async fn check_history(destination: &Destination, seed: u64) {
         let saved = sink.checkpoint().await.unwrap().map_or(CommitTs::ZERO, |saved| saved.commit_ts);
         let mut queue = SinkQueue::new(sink, saved);
         if interruptions == 0 {
-            restore(&mut queue, &source.events, &mut rng).await;
+            Box::pin(restore(&mut queue, &source.events, &mut rng)).await;
             queue.sink.close().await.unwrap();
             break;
         }
         let events = source.events.get(..rng.random_range(1..=source.events.len())).unwrap();
         let pause = Duration::from_micros(rng.random_range(0..60_000));
         if rng.random_bool(0.5) {
-            let _ = tokio::time::timeout(pause, restore(&mut queue, events, &mut rng)).await;
+            let _ = tokio::time::timeout(pause, Box::pin(restore(&mut queue, events, &mut rng))).await;
         } else {
             // All submitted events are durable, but the collected rows and the position are not.
             let mut writer = NetWriter::new(MemoryLimits::default(), saved, queue.sink.applied_keyless());
