@@ -254,11 +254,15 @@ impl Drainer {
 
     async fn run_and_stop(mut self, shutdown: impl Future<Output = ()>) -> (Result<(), Error>, StopCause) {
         let mut state_changes = self.context.node.state_changes();
-        let mut failure = None;
+        let (mut failure, mut cause) = (None, StopCause::Failure);
         let (mut fetching_ended, mut applying_ended) = (false, false);
         tokio::select! {
-            () = shutdown => { let _ = self.context.node.request(Action::Pause); }
-            _ = state_changes.wait_for(|state| matches!(state, NodeState::Pausing | NodeState::Closing)) => {}
+            () = shutdown => {
+                cause = StopCause::Request;
+                let _ = self.context.node.request(Action::Pause);
+            }
+            _ = state_changes.wait_for(|state| matches!(state, NodeState::Pausing | NodeState::Closing)) => cause = StopCause::Request,
+            // This also ends, without an error, when the applying task fails. Stopping then finds that error.
             end = &mut self.fetching => { fetching_ended = true; failure = task_error("fetch", end); }
             end = &mut self.applying => { applying_ended = true; failure = task_error("apply", end); }
             end = &mut self.heartbeat => failure = task_error("heartbeat", end),
@@ -281,7 +285,7 @@ impl Drainer {
             tracing::error!(%error, "the drainer must stop because of an error");
         }
         let stop_result = self.stop(fetching_ended, applying_ended).await;
-        failure.map_or((stop_result, StopCause::Request), |error| (Err(error), StopCause::Failure))
+        (failure.map_or(stop_result, Err), cause)
     }
 
     /// Stops in this order: fetching ends, fetched events are applied and the checkpoint is saved, the
