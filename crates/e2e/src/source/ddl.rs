@@ -259,6 +259,10 @@ impl Source {
             Some((old.clone(), ty))
         });
         let Some((old, ty)) = fitting else { return Ok(()) };
+        // The new values depend on the session's time zone. Without it, a reader of texts rightly stops.
+        if self.has_real_ddl_texts && old.ty.tp == tp::TIMESTAMP {
+            return Ok(());
+        }
         live.last_column += 1;
         let new = Column { id: live.last_column, ty, ..old.clone() };
         let offset = *[0, 28_800, -12_600].choose(&mut self.rng).unwrap_or(&0);
