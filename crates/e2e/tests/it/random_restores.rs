@@ -34,10 +34,12 @@ fn restore_with_kills(cluster: &Path, into: &str, stop: u64, continues: bool, rn
         command
     };
     for _ in 0..rng.random_range(0..=MAX_KILLS) {
-        let mut child = command(rng).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let mut child = command(rng).stdout(Stdio::null()).stderr(log.reopen().unwrap()).spawn().unwrap();
         std::thread::sleep(Duration::from_millis(rng.random_range(20..1500)));
         if let Some(status) = child.try_wait().unwrap() {
-            assert!(status.success(), "reparo {args:?} ended with {status}");
+            let log = std::fs::read_to_string(log).unwrap();
+            assert!(status.success(), "reparo {args:?} ended with {status}:\n{log}");
             return;
         }
         child.kill().unwrap();
