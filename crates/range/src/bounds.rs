@@ -114,7 +114,8 @@ impl Bounds {
     pub fn starting_after(mut self, after: CommitTs) -> Result<Self, Error> {
         self.after = after;
         self.notes.push(format!("start after {after} ({}), exclusive", local_time(after.ts())));
-        self.refuse_empty(local_time)
+        // A restore that was killed just after its end is finished. The same command must not fail then.
+        if self.through == Some(after) { Ok(self) } else { self.refuse_empty(local_time) }
     }
 
     fn refuse_empty(self, time_text: impl Fn(Ts) -> String) -> Result<Self, Error> {

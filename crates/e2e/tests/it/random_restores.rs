@@ -63,6 +63,9 @@ async fn check_restores(into: &str, contents: impl AsyncFn() -> DatabaseContents
         restore_with_kills(&cluster, into, source.last_commit(), part > 0, &mut rng);
         assert_same(&source.contents(), &contents().await, &Comparison::exact());
     }
+    // A kill can come after the end of the work.
+    restore_with_kills(&cluster, into, source.last_commit(), true, &mut rng);
+    assert_same(&source.contents(), &contents().await, &Comparison::exact());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
