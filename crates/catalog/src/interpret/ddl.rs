@@ -234,6 +234,10 @@ fn table_change(job: &Job, effect: Effect) -> Option<SchemaChange> {
             _ if before.schema != after.schema || before.table.name != after.table.name => {
                 SchemaChange::RenameTable { before, after }
             }
+            // An early index drop may have made the whole change. Readers of DDL texts still need this one.
+            DROP_INDEX | DROP_INDEXES | DROP_PRIMARY_KEY | MULTI_SCHEMA_CHANGE => {
+                SchemaChange::AlterTable { before, after }
+            }
             _ if is_unchanged(&before.table, &after.table) => return None,
             _ => SchemaChange::AlterTable { before, after },
         },

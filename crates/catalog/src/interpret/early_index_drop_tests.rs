@@ -99,6 +99,17 @@ fn the_index_is_dropped_before_the_first_row_that_may_violate_it() {
     assert_eq!(index_count(&mut interpreter, 71, &insert(7, 4)), 1);
 }
 
+/// Kafka and binlog files leave out a DDL without changes.
+#[test]
+fn the_ddl_has_a_change_although_the_index_is_already_dropped() {
+    let mut interpreter = interpreter_at(Start::Version(SchemaVersion(4)));
+    let drop = early_drop(&mut interpreter, 51, &insert(5, 2));
+    let [SchemaChange::AlterTable { after, .. }] = &drop.changes[..] else { panic!("{drop:?}") };
+    let objects = job(101, job_type::DROP_INDEX, 10, 7, Some(&after.table));
+    interpreter.add_schema_objects(objects, SchemaVersion(7)).unwrap();
+    assert!(matches!(event(&mut interpreter, 70, &ddl(101)), Event::Ddl(end) if end.changes.len() == 1));
+}
+
 #[test]
 fn without_rows_in_between_the_ddl_drops_the_index() {
     let mut interpreter = interpreter_at(Start::Version(SchemaVersion(4)));
