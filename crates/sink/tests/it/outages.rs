@@ -47,6 +47,28 @@ async fn a_silent_connection_is_closed() {
     }
 }
 
+/// After a restart, a server gives out the same session IDs again.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_connection_does_not_end_the_session_of_another_client() {
+    let mut server = Mariadb::start().unwrap();
+    // The ID must be above those that the restart itself takes.
+    (0..50).for_each(|_| drop(std::net::TcpStream::connect(("127.0.0.1", server.port()))));
+    let (destination, own_id) = (destination_of(&server), "SELECT CAST(CONNECTION_ID() AS CHAR)");
+    let mut ours = Session::open(&destination).await.unwrap();
+    let id = ours.fetch_number(own_id).await.unwrap();
+    server.restart().unwrap();
+    let mut other = loop {
+        let mut other = Session::open(&destination).await.unwrap();
+        match other.fetch_number(own_id).await.unwrap() {
+            other_id if other_id < id => other.close().await,
+            _ => break other,
+        }
+    };
+    assert_eq!(other.fetch_number(own_id).await.unwrap(), id);
+    ours.execute_with_retry("DO 1").await.unwrap();
+    assert_eq!(other.fetch_number(own_id).await.unwrap(), id, "the session was ended");
+}
+
 /// The new server lacks the last commits of the old one. The sink stops, and a new sink applies them again, once.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_that_lacks_the_last_commits_is_noticed() {

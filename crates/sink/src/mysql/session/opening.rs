@@ -67,13 +67,22 @@ pub(crate) struct SessionId {
     id: u64,
     /// Name of the server, because several servers may share one address.
     server: String,
+    /// The client's address and port, as the server sees them. After a restart, a server gives out the same IDs again.
+    client: Option<String>,
 }
 
 impl SessionId {
     async fn of(connection: &mut MySqlConnection) -> sqlx::Result<Self> {
         let sql = "SELECT CAST(CONNECTION_ID() AS UNSIGNED), CONCAT(@@hostname, ':', @@port)";
-        let row = sqlx::raw_sql(sql).fetch_one(connection).await?;
-        Ok(SessionId { id: row.try_get(0)?, server: row.try_get_unchecked(1)? })
+        let row = sqlx::raw_sql(sql).fetch_one(&mut *connection).await?;
+        let id = row.try_get(0)?;
+        Ok(SessionId { id, server: row.try_get_unchecked(1)?, client: client_of(connection, id).await })
+    }
+
+    /// Whether the ID now belongs to the session of another client.
+    async fn is_reused(&self, connection: &mut MySqlConnection) -> bool {
+        let now = client_of(connection, self.id).await;
+        now.zip(self.client.as_ref()).is_some_and(|(now, then)| now != *then)
     }
 
     /// Whether the server says that the session is idle or closed. False if the server does not answer.
@@ -94,6 +103,12 @@ impl SessionId {
             false
         })
     }
+}
+
+/// `None`: there is no such session, or the server does not show it.
+async fn client_of(connection: &mut MySqlConnection, id: u64) -> Option<String> {
+    let sql = format!("SELECT HOST FROM information_schema.PROCESSLIST WHERE ID = {id}");
+    sqlx::raw_sql(AssertSqlSafe(sql)).fetch_all(connection).await.ok()?.first()?.try_get_unchecked(0).ok()
 }
 
 /// Returns the result of `work`, or an error after the time limit.
@@ -121,7 +136,9 @@ pub(crate) async fn open(
         let mut connection = connect(destination).await?;
         let session_id = SessionId::of(&mut connection).await?;
         // On another server, the same ID may belong to an unrelated session.
-        if let Some(previous) = previous_session.filter(|previous| previous.server == session_id.server) {
+        if let Some(previous) = previous_session.filter(|previous| previous.server == session_id.server)
+            && !previous.is_reused(&mut connection).await
+        {
             end_session(&mut connection, previous.id).await;
         }
         Ok((connection, session_id))
