@@ -162,14 +162,15 @@ impl<'a> Applier<'a> {
             let destination = self.mapper.describe(source, commit_ts).await?;
             for ExtraKey { index, was_listed } in self.unique_keys.check(source, &destination) {
                 let (table, key) = (format!("{}.{}", source.schema, source.table.name), index.name.clone());
-                let is_server = matches!(self.settings.destination, Destination::MySql(_));
-                if is_server && (was_listed || policy == ExtraUniqueKeys::Relax) {
+                // A file has only the source's keys.
+                let is_file = matches!(self.settings.destination, Destination::Sqlite(_));
+                if is_file || was_listed || policy == ExtraUniqueKeys::Relax {
                     tracing::warn!(table, key, %commit_ts, "the source does not enforce this unique key; the destination stops enforcing it, too");
                     // The table may become keyless, so its earlier rows must not be applied again.
                     self.finish_all().await?;
                     self.save_checkpoint(false).await?;
-                    Box::pin(self.mapper.run_ddl(&relaxing_ddl(source, &index, commit_ts), false)).await?;
-                    self.sink.reread_tables();
+                    let ddl = relaxing_ddl(source, &index, commit_ts);
+                    Box::pin(self.mapper.relax_key(&mut self.sink, source, ddl)).await?;
                 } else if policy != ExtraUniqueKeys::Keep {
                     return Err(Error::ExtraUniqueKey { table, key, commit_ts });
                 }

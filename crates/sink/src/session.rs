@@ -3,12 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_catalog::{Row, Table, TableRef};
+use binlog_catalog::{Ddl, Row, Table, TableRef};
 use sqlx::mysql::MySqlRow;
 use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection, SqliteRow};
 use sqlx::{AssertSqlSafe, ConnectOptions, Connection as _, Row as _};
 
-use crate::ddl::dialect::DbKind;
+use crate::ddl::dialect::{DbKind, Dialect};
+use crate::ddl::plan;
+use crate::ddl::recycle_bin::BinContents;
 use crate::dml::statement;
 use crate::error::shorten_sql;
 use crate::error_class::{ErrorClass, classify, server_code};
@@ -19,7 +21,8 @@ use crate::sql::layout::Layout;
 use crate::sql::literal;
 use crate::sql::names::{backtick, mysql_table, sqlite_table, sqlite_table_name};
 use crate::sql::pattern::{self, RowPattern};
-use crate::sqlite::rows;
+use crate::sqlite::{rows, statements};
+use crate::warn_once::WarnOnce;
 use crate::{Destination, Error};
 
 /// Error codes for a syntax error, an unknown statement or an unknown option.
@@ -130,6 +133,18 @@ impl Session {
             Backend::MySql(connection) => connection.execute(sql).await.map_err(with_statement(sql)),
             Backend::Sqlite(_) => self.execute(sql).await,
         }
+    }
+
+    /// Changes the tables of a SQLite file as `ddl` says, in one transaction. The position in the stream stays. Does
+    /// nothing for a server.
+    pub(crate) async fn alter_file(&mut self, ddl: &Ddl) -> Result<(), Error> {
+        let Backend::Sqlite(connection) = &mut self.backend else { return Ok(()) };
+        let planned =
+            plan(&Dialect::sqlite(), ddl, &BinContents::default(), false, &mut WarnOnce::default())?;
+        let begin = "BEGIN IMMEDIATE";
+        let mut transaction = connection.begin_with(begin).await.map_err(with_statement(begin))?;
+        statements::run(&mut transaction, planned).await?;
+        transaction.commit().await.map_err(with_statement("COMMIT"))
     }
 
     /// Runs a query. Returns its rows, with all values as text. `None` is NULL.

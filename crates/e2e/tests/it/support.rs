@@ -75,7 +75,9 @@ pub(crate) fn start_drainer(folder: &Path, kind: &str, to: &str, flags: &[&str])
         "-initial-commit-ts=0".to_owned(),
         format!("-config={}", config.display()),
     ];
-    Process::start(program("drainer"), args.iter().map(String::as_str).chain(flags.iter().copied())).unwrap()
+    let args = args.iter().map(String::as_str).chain(flags.iter().copied());
+    // Kafka and binlog files have local times, which are ambiguous when the clocks change.
+    Process::start_with_env(program("drainer"), args, &[("TZ", "UTC")]).unwrap()
 }
 
 /// Waits until the checkpoint of a running drainer is at or above `commit_ts`.

@@ -5,4 +5,5 @@ mod copy;
 pub(crate) mod rows;
 pub(crate) mod sink;
 mod state;
+pub(crate) mod statements;
 mod value;

@@ -12,7 +12,7 @@ use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection, SqliteJournalMode, Sq
 use sqlx::{AssertSqlSafe, ConnectOptions, Connection as _, Row as _};
 
 use super::state::SavedState;
-use super::{copy, rows};
+use super::{rows, statements};
 use crate::ddl;
 use crate::ddl::dialect::{DbKind, Dialect};
 use crate::ddl::recycle_bin::{self, BinContents};
@@ -146,23 +146,8 @@ impl SqliteSink {
             result.map_err(Error::cannot("empty the recycle bin"))?;
             self.recycle_bin.forget(id);
         }
-        for planned in ddl::plan(&self.dialect, ddl, &self.recycle_bin, false, &mut self.warnings)? {
-            let with_statement = |source| Error::statement(&planned.location, &planned.sql, source);
-            if let Some(table) = &planned.required_table {
-                let sql = format!("SELECT 1 FROM sqlite_master WHERE name = {}", sqlite_text(table));
-                let found = sqlx::raw_sql(AssertSqlSafe(sql)).fetch_optional(&mut self.connection).await;
-                if found.map_err(with_statement)?.is_none() {
-                    continue;
-                }
-            }
-            if let Some(copy) = &planned.sqlite_copy {
-                copy::copy_rows(&mut self.connection, copy, &planned.location).await?;
-                continue;
-            }
-            let result =
-                sqlx::raw_sql(AssertSqlSafe(planned.sql.clone())).execute(&mut self.connection).await;
-            result.map_err(with_statement)?;
-        }
+        let planned = ddl::plan(&self.dialect, ddl, &self.recycle_bin, false, &mut self.warnings)?;
+        statements::run(&mut self.connection, planned).await?;
         for change in &ddl.changes {
             if let SchemaChange::DropDatabase { database, .. } = change {
                 self.drop_remaining_tables(&database.name, ddl.commit_ts).await?;

@@ -54,6 +54,32 @@ impl TableMapper {
         sink.reread_tables();
         sink.save_checkpoint(checkpoint(commit_ts)).await.map_err(sink_error)
     }
+
+    /// Runs a DDL that ends the uniqueness of a key of `table`, before the source's own DDL arrives. All earlier events
+    /// must be durable.
+    ///
+    /// In a SQLite file, only the key that identifies rows is unique. The table becomes keyless, because the source may be
+    /// dropping its other keys, too. [`TableMapper::describe`] shows the key again after each DDL and each restart. The
+    /// caller then repeats this call.
+    pub async fn relax_key(&mut self, sink: &mut Sink, table: &TableRef, ddl: Ddl) -> Result<(), Error> {
+        if self.session.is_sqlite() {
+            let before = self.describe(table, ddl.commit_ts).await?;
+            let mut keyless = Table::clone(&before.table);
+            keyless.indexes.iter_mut().for_each(|index| (index.primary, index.unique) = (false, false));
+            let after = TableRef { table: Arc::new(keyless), ..before.clone() };
+            self.destination_tables
+                .insert((table.schema.to_string(), table.table.name.clone()), after.clone());
+            self.mappings.clear();
+            let (position, changes) =
+                (ddl.commit_ts.ts().prev().into(), vec![SchemaChange::AlterTable { before, after }]);
+            let altered = self.session.alter_file(&Ddl { changes, ..ddl }).await;
+            altered.map_err(|source| Error::Sink { position, source })?;
+        } else {
+            self.run_ddl(&ddl, false).await?;
+        }
+        sink.reread_tables();
+        Ok(())
+    }
 }
 
 fn exchanges_partition(statement: &Statement<'_>) -> bool {

@@ -28,9 +28,7 @@ fn drainer(folder: &Path, broker: &KafkaBroker, topic: &Topic) -> Process {
 }
 
 fn arbiter(destination: &Destination, topic: &Topic) -> Process {
-    // The drainer writes TIMESTAMPs in this machine's zone.
-    let zone = format!("-up.time-zone={}", jiff::tz::TimeZone::system().iana_name().unwrap_or("UTC"));
-    let mut arbiter = destination.start_arbiter(topic, &["-down.extra-unique-keys=relax", &zone]);
+    let mut arbiter = destination.start_arbiter(topic, &["-down.extra-unique-keys=relax"]);
     arbiter.wait_for_output("reading the topic", TIMEOUT).unwrap();
     arbiter
 }

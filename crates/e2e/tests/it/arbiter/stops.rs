@@ -146,6 +146,32 @@ fn a_unique_key_that_the_source_drops_replaces_no_row() {
     assert_eq!(values(&server, "t"), "2,2");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_unique_key_that_the_source_drops_replaces_no_row_in_a_file() {
+    let (broker, folder) = (KafkaBroker::shared().unwrap(), tempfile::tempdir().unwrap());
+    for (name, key, drop) in [("unique", "UNIQUE k", "INDEX k"), ("primary", "PRIMARY KEY", "PRIMARY KEY")] {
+        let (topic, file) =
+            (Topic::new(&broker, &format!("{name}-file")), Destination::File(folder.path().join(name)));
+        let listed = vec![Key { name: Some("k".into()), column_names: vec!["v".into()] }];
+        topic.send(&[
+            ddl(5, "CREATE DATABASE d"),
+            ddl(10, &format!("CREATE TABLE t (v INT NOT NULL, {key} (v), UNIQUE second (v))")),
+            insert_with(20, "t", 1, listed),
+            insert(21, 1),
+            ddl(30, "CREATE TABLE other (v INT)"),
+            insert(31, 1),
+        ]);
+        file.apply(&topic, 31, &[]);
+        topic.send(&[
+            insert(40, 1),
+            ddl(41, &format!("ALTER TABLE t DROP {drop}, DROP INDEX second")),
+            insert(50, 1),
+        ]);
+        file.apply(&topic, 50, &[]);
+        assert_eq!(file.contents().await.tables[&("d".into(), "t".into())].rows.len(), 5, "{name}");
+    }
+}
+
 #[test]
 fn a_restart_passes_neither_a_refused_ddl_nor_a_good_message() {
     let (broker, server) = (KafkaBroker::shared().unwrap(), server());
