@@ -38,6 +38,7 @@ pub mod fixtures;
 mod kafka_broker;
 mod metrics;
 mod original_pump;
+mod panic_text;
 mod process;
 mod relay;
 mod replay;

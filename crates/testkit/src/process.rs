@@ -13,6 +13,8 @@ use anyhow::{Context as _, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
+use crate::panic_text;
+
 /// These ports are below those that Linux assigns to outgoing connections. No connection can take such a port
 /// before the program listens on it.
 const PORTS: std::ops::Range<u16> = 10_000..32_000;
@@ -81,6 +83,7 @@ impl Process {
         args: impl IntoIterator<Item = S>,
         env: &[(&str, &str)],
     ) -> anyhow::Result<Self> {
+        panic_text::remember();
         let program = program.as_ref();
         let folder = tempfile::tempdir()?;
         let output = File::create(folder.path().join("output"))?;
@@ -206,6 +209,8 @@ impl Drop for Process {
         self.kill9();
         if std::thread::panicking() {
             eprintln!("---- output of {} ----\n{}---- end ----", self.name, self.output());
+            // CI shows only the end of a long output.
+            eprintln!("The test has {}", panic_text::last());
         }
     }
 }
