@@ -1,5 +1,7 @@
 //! Parses the text of a condition, with sqlparser.
 
+use std::thread;
+
 use sqlparser::ast::{BinaryOperator, Expr, Ident, UnaryOperator, Value};
 use sqlparser::dialect::MySqlDialect;
 use sqlparser::parser::Parser;
@@ -11,11 +13,21 @@ use super::expression::{ColumnReference, Image, Node, Operand, Operator};
 /// Longer conditions are rejected, because parsing them could overflow the stack.
 const MAX_TEXT_BYTES: usize = 16 << 10;
 const MAX_DEPTH: usize = 64;
+/// The parser's limit does not cover a chain such as `1+1+1`. Showing one in an error takes a stack frame for each operator.
+const STACK_BYTES: usize = 256 << 20;
 
 pub(super) fn parse(text: &str) -> Result<Node, String> {
     if text.len() > MAX_TEXT_BYTES {
         return Err(format!("it is longer than {MAX_TEXT_BYTES} bytes"));
     }
+    thread::scope(|scope| {
+        let parser = thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, || parse_text(text));
+        let parser = parser.map_err(|error| format!("cannot start a thread for it: {error}"))?;
+        parser.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })
+}
+
+fn parse_text(text: &str) -> Result<Node, String> {
     let dialect = MySqlDialect {};
     let parser = Parser::new(&dialect).with_recursion_limit(MAX_DEPTH).try_with_sql(text);
     let mut parser = parser.map_err(|e| e.to_string())?;

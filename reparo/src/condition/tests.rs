@@ -138,3 +138,11 @@ proptest! {
         let _ = Condition::parse(&text);
     }
 }
+
+#[test]
+fn the_longest_chain_of_operators_is_an_error() {
+    for operator in ["+1", "=1", "::a", " IS NULL"] {
+        let text = format!("1{}", operator.repeat(16_000 / operator.len()));
+        assert!(parse::parse(&text).is_err(), "{operator}");
+    }
+}
