@@ -6,9 +6,11 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::process::ExitCode;
 
 use anyhow::Context as _;
+use binlog_cli::tls::Handshake;
 use binlog_cli::{LogTo, catch_signals, error_text, init_terminal_logging};
 use binlog_types::{ClockHandle, SystemClock, Ts};
 use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
 
 use crate::access::Access;
 use crate::console::Console;
@@ -64,9 +66,10 @@ async fn serve(settings: Settings, clock: ClockHandle) -> anyhow::Result<()> {
         std::io::stdout(),
         "Open the console. This address works once:\n  http://{shown}/?token={token}"
     )?;
-    let server = axum::serve(listener, router(Console::new(settings, clock), access));
+    let router = router(Console::new(settings, clock), access);
     tokio::select! {
-        served = server.into_future() => served.context("cannot accept connections"),
-        _ = signal => Ok(()),
+        () = binlog_cli::serve_http(listener, Handshake::default(), router, CancellationToken::new()) => {}
+        _ = signal => {}
     }
+    Ok(())
 }

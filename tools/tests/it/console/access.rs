@@ -1,6 +1,7 @@
 //! Who may see the console.
 
 use std::net::TcpStream;
+use std::time::Duration;
 
 use super::Console;
 
@@ -66,6 +67,15 @@ fn it_listens_only_on_localhost() {
     let console = start();
     // A server that listens on all addresses has this one, too.
     assert!(TcpStream::connect(("127.0.0.2", console.port)).is_err());
+}
+
+#[test]
+fn silent_connections_are_closed_to_make_room() {
+    let console = start();
+    let silent: Vec<_> = (0..200).map(|_| TcpStream::connect(("127.0.0.1", console.port)).unwrap()).collect();
+    assert_eq!(console.get("/page.css", &[HOST, &console.enter()]).status, 200);
+    silent[0].set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+    assert_eq!(silent[0].peek(&mut [0]).unwrap(), 0);
 }
 
 #[test]
