@@ -107,19 +107,16 @@ pub enum Error {
         /// What is wrong with the bytes.
         problem: String,
     },
-    /// The write-ahead log is corrupt somewhere other than at its tail. The store has deleted nothing.
+    /// A durable entry of the write-ahead log is lost. The store has changed nothing, and can be opened for reading.
     #[error(
-        "the write-ahead log is corrupt: {message}. Commits up to {complete_through} are safe. Later commits (seen up to {highest_commit}) \
-         and unresolved prewrites may be lost. Replace the data directory with a copy; or move it away, start with an empty one, \
-         and restore everything above {complete_through} from another source"
+        "the write-ahead log is corrupt: {message}. Binlogs above {readable_through} may be lost; reparo can read the earlier ones \
+         from this directory. Replace the data directory with a copy; or move it away, and start with an empty one"
     )]
     CorruptWal {
-        /// RocksDB's message, with the file.
+        /// The file and the offset.
         message: String,
-        /// Commits at or below this commit_ts are safe, because their records are flushed.
-        complete_through: CommitTs,
-        /// The largest commit_ts that is still readable; at least `complete_through`.
-        highest_commit: CommitTs,
+        /// The watermark of the store if it is opened for reading.
+        readable_through: CommitTs,
     },
     /// GC has deleted a part of the requested range.
     #[error("binlogs at or below {safe_point} are purged")]

@@ -1,5 +1,6 @@
 //! Remembers whether a durable write has failed.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use crate::Error;
@@ -9,6 +10,7 @@ use crate::Error;
 #[derive(Debug, Default)]
 pub(crate) struct Health {
     reason: OnceLock<Arc<str>>,
+    is_out_of_space: AtomicBool,
 }
 
 impl Health {
@@ -28,9 +30,15 @@ impl Health {
             Arc::from(error.to_string())
         });
         if is_first_failure {
+            self.is_out_of_space.store(matches!(error, Error::NoSpace { .. }), Ordering::Relaxed);
             tracing::error!(error = %error, "a durable write failed, so the store refuses writes until the pump is restarted; all acknowledged binlogs are safe");
         }
         Error::Poisoned { reason: Arc::clone(reason) }
+    }
+
+    /// Whether the first failure was a full disk.
+    pub(crate) fn is_out_of_space(&self) -> bool {
+        self.is_out_of_space.load(Ordering::Relaxed)
     }
 
     /// The message of the first failure; `None` if there was none.

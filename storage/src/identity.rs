@@ -6,7 +6,7 @@ use std::path::Path;
 use binlog_types::{ClusterId, CommitTs, NodeId, StoreUuid};
 
 use crate::format::{checked, meta};
-use crate::rocks::{Batch, Cf, Db, Durability};
+use crate::rocks::{Batch, Cf, Db, Durability, ReadPattern};
 use crate::{Error, Options};
 
 #[derive(Clone, Debug)]
@@ -117,6 +117,12 @@ impl StoreIdentity {
         if identity.node_id != options.node_id {
             tracing::warn!(stored = %identity.node_id, given = %options.node_id, "the store was written under another node id; it now belongs to the new one");
             identity.node_id = options.node_id.clone();
+        }
+        // Write all entries again, so that the copy of `meta` also has those of earlier versions.
+        let mut cursor = db.cursor(Cf::Meta, &[], None, ReadPattern::FewEntries);
+        while let Some((key, value)) = cursor.entry()? {
+            batch.put(Cf::Meta, key, value);
+            cursor.advance();
         }
         if identity.format < meta::FORMAT {
             identity.format = meta::FORMAT;

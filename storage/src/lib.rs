@@ -55,6 +55,7 @@
 //! | `log` | records |
 //! | `schema` | the schema history |
 //! | `meta` | watermark, safe point (all up to it is purged), identity of the store, some of the gaps |
+//! | `default` | a copy of `meta`, for readers |
 //!
 //! The store writes each payload about twice: to the write-ahead log with its prewrite, and to a file of
 //! `log` with its record. Most prewrites are deleted before their memtable is flushed.

@@ -26,6 +26,8 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(1);
 /// How far a commit may be above the oracle's last known timestamp without a log message. A small lead is
 /// normal: a commit can arrive before the pump fetches the next timestamp.
 const MAX_MILLIS_AHEAD: u64 = 60_000;
+const CLOSE_POLL_INTERVAL: Duration = Duration::from_millis(1);
+const CLOSE_POLLS: u32 = 10_000;
 
 /// The state of an open store.
 #[derive(Debug)]
@@ -124,9 +126,13 @@ impl Shared {
         self.db()
     }
 
-    /// Closes the database as soon as no reader uses it any more.
+    /// Closes the database. Waits for reads that are under way, so that the directory can be opened again. If they take too
+    /// long, the last of them closes it.
     pub(crate) fn close_db(&self) {
-        drop(self.db.write().take());
+        let Some(db) = self.db.write().take() else { return };
+        for _ in (0..CLOSE_POLLS).take_while(|_| Arc::strong_count(&db) > 1) {
+            std::thread::sleep(CLOSE_POLL_INTERVAL);
+        }
     }
 
     pub(crate) fn failpoints(&self) -> &FailPoints {

@@ -19,6 +19,9 @@ pub(crate) struct StoredGaps {
     pub(crate) of_other_pump: Vec<Range>,
     /// Ranges that could not be captured from TiKV.
     pub(crate) not_captured: Vec<Range>,
+    /// The range before the first record, if the write-ahead log has lost an entry: it may have raised the safe point. This
+    /// gap is not stored.
+    pub(crate) may_be_purged: Option<Range>,
 }
 
 impl StoredGaps {
@@ -28,6 +31,7 @@ impl StoredGaps {
             purged_unread: ranges(meta::PURGED_UNREAD)?,
             of_other_pump: ranges(meta::OF_OTHER_PUMP)?,
             not_captured: ranges(meta::NOT_CAPTURED)?,
+            may_be_purged: None,
         })
     }
 
@@ -37,7 +41,14 @@ impl StoredGaps {
         let of_other_pump = self.of_other_pump.iter().map(|range| (range, GapReason::OtherPump));
         let not_captured = self.not_captured.iter().map(|range| (range, GapReason::NotCaptured));
         let missing = of_other_pump.chain(not_captured).filter(|(range, _)| range.through > safe_point);
-        purged_unread.chain(missing).map(|(range, reason)| Gap { range: *range, reason }).collect()
+        let unknown = self
+            .may_be_purged
+            .map(|range| Gap::new(range, "the damaged store does not know whether GC has deleted binlogs"));
+        purged_unread
+            .chain(missing)
+            .map(|(range, reason)| Gap { range: *range, reason })
+            .chain(unknown)
+            .collect()
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
 use binlog_range::StoreDir;
 use binlog_types::{CommitTs, GapReason, Range};
 
@@ -14,7 +14,7 @@ use crate::stdout;
 /// # Errors
 /// If something is corrupt or missing, or if a store cannot be opened.
 pub fn run(stores: &[PathBuf]) -> anyhow::Result<()> {
-    let mut bad = 0;
+    let (mut bad, mut harmless) = (0, 0);
     for dir in stores.iter().map(|path| StoreDir::open_all(path)).collect::<Result<Vec<_>, _>>()?.concat() {
         let (path, store) = (&dir.path, dir.store());
         let found = if dir.is_archive() {
@@ -32,20 +32,30 @@ pub fn run(stores: &[PathBuf]) -> anyhow::Result<()> {
             found.bytes
         ))?;
         for corrupt in &found.corrupt_ranges {
-            stdout::print(&format!("CORRUPT {}: {}\n", place(corrupt.range), corrupt.problem))?;
+            if corrupt.range.is_empty() {
+                harmless += 1;
+                stdout::print(&format!("CORRECTED: {}\n", corrupt.problem))?;
+            } else {
+                bad += 1;
+                stdout::print(&format!("CORRUPT {}: {}\n", place(corrupt.range), corrupt.problem))?;
+            }
         }
         for gap in &found.gaps {
             stdout::print(&format!("GAP {gap}\n"))?;
         }
         // A gap from purging means that a drainer had not read binlogs before they were deleted. The store itself is fine.
         let missing = found.gaps.iter().filter(|gap| gap.reason != GapReason::Purged);
-        bad += found.corrupt_ranges.len() + missing.count();
+        bad += missing.count();
     }
     if bad > 0 {
         bail!(
             "{bad} range(s) of binlogs are corrupt or missing. Use a copy of the data directory if you have one, or else take a new full backup"
         );
     }
+    ensure!(
+        harmless == 0,
+        "files have changed on the disk, but no binlog is lost. Check the disk and the memory of this machine"
+    );
     Ok(())
 }
 

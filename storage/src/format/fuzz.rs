@@ -1,7 +1,7 @@
 //! The fuzz target for the keys and values of the store.
 
 #[path = "../../../fuzz/drive.rs"]
-mod drive;
+pub(crate) mod drive;
 
 use binlog_types::{CommitTs, Range, SchemaVersion, StartTs};
 

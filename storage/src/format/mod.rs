@@ -13,11 +13,12 @@
 //! | `log` | commit_ts u64 ‖ start_ts u64 ‖ fragment u32 | [`record`]: a fragment of a record |
 //! | `schema` | kind u8 ‖ id i64, order-preserving ‖ version i64, order-preserving | [`checked`]: the object |
 //! | `meta` | name | [`checked`]: see [`meta`] |
+//! | `default` | name | a copy of `meta` |
 
 pub(crate) mod bundle;
 pub(crate) mod checked;
 #[cfg(test)]
-mod fuzz;
+pub(crate) mod fuzz;
 pub(crate) mod keys;
 pub(crate) mod label;
 pub(crate) mod location;

@@ -26,48 +26,17 @@ mod markers;
 mod prewrites;
 pub(crate) mod salvage;
 
-use std::collections::BTreeMap;
-use std::path::Path;
-
 use binlog_types::CommitTs;
 
 use self::markers::FoundMarker;
+use crate::Error;
 use crate::format::location::PrewriteLocation;
 use crate::format::marker::{Marker, MarkerKind};
-use crate::format::meta;
 use crate::pairing::Pairing;
 use crate::pairing::record::{FinishedRecord, RecordKind};
 use crate::recovery::salvage::{OnUnreadable, Unreadable, UnreadableKind};
-use crate::rocks::{Batch, Db, DbSettings};
+use crate::rocks::{Batch, Db};
 use crate::write::bundles::{self, Bundles};
-use crate::{Error, identity};
-
-/// Converts the error that RocksDB returns for a corrupt write-ahead log to [`Error::CorruptWal`], which says
-/// up to which commit_ts all commits are safe. Returns `error` unchanged if it is not a corruption error, or if
-/// that commit_ts cannot be determined.
-pub(crate) fn explain_corrupt_wal(error: Error, dir: &Path, settings: &DbSettings) -> Error {
-    let Error::Corrupt { problem: message, .. } = &error else { return error };
-    let find_safe_commits = || {
-        let (db, _copy) = Db::open_corrupt(dir, settings).ok()?;
-        let safe_point = identity::read_ts(&db, meta::SAFE_POINT).unwrap_or(CommitTs::ZERO);
-        let complete_through = salvage::complete_in_files(&db, safe_point).ok()?;
-        let mut prewrites = BTreeMap::new();
-        let (_, markers) = markers::read(&db, &mut prewrites, &mut db.batch(0), &mut |_| Ok(())).ok()?;
-        let highest_commit = markers
-            .values()
-            .map(|found| found.marker.commit_ts)
-            .max()
-            .unwrap_or(complete_through)
-            .max(complete_through);
-        Some((complete_through, highest_commit))
-    };
-    match find_safe_commits() {
-        Some((complete_through, highest_commit)) => {
-            Error::CorruptWal { message: message.clone(), complete_through, highest_commit }
-        }
-        None => error,
-    }
-}
 
 /// Fills a new pairing state, and finds the bundles that are still needed. Puts deletions into `batch`, and
 /// calls `on_unreadable` for corrupt entries.

@@ -8,13 +8,16 @@
 //!
 //! So the store can be read up to the larger of these two bounds. If a prewrite is corrupt, only its own record
 //! is unreadable.
+//!
+//! If an entry of the write-ahead log is lost, the store is read as after a crash just before that entry.
 
 use binlog_types::{CommitTs, Range, StartTs};
 
 use crate::format::keys::LogKey;
 use crate::format::{meta, record};
+use crate::read::recovered_records::RecoveredRecords;
 use crate::record::CorruptRange;
-use crate::rocks::{Cf, Db};
+use crate::rocks::{Cf, DamageReport, Db, ReadPattern};
 use crate::{Error, identity};
 
 /// What a corrupt entry contained. This decides how far the store can be read.
@@ -123,6 +126,36 @@ pub(crate) fn readable_through(
         Some(CorruptRange { range: Range { after, through: CommitTs::MAX }, problem })
     };
     (readable_through, unreadable.into_iter().filter_map(corrupt_range).collect())
+}
+
+/// The commit_ts before the first record; at most the watermark. GC has deleted nothing above it.
+pub(crate) fn before_first_record(
+    db: &Db,
+    recovered: &RecoveredRecords,
+    watermark: CommitTs,
+) -> Result<CommitTs, Error> {
+    let cursor = db.cursor(Cf::Log, &[], None, ReadPattern::FewEntries);
+    let in_files = cursor.entry()?.and_then(|(key, _)| LogKey::commit_ts_of(key));
+    let first_recovered = recovered.records_through(watermark).next().map(|record| record.commit_ts);
+    let before_first = in_files.into_iter().chain(first_recovered).map(|first| first.ts().prev().into());
+    Ok(before_first.fold(watermark, CommitTs::min))
+}
+
+/// The corrupt ranges of the damage that the database has found.
+pub(crate) fn ranges_of(
+    damage: DamageReport,
+    readable_through: CommitTs,
+) -> impl Iterator<Item = CorruptRange> {
+    let harmless = damage.harmless.into_iter().map(|problem| CorruptRange {
+        range: Range { after: CommitTs::ZERO, through: CommitTs::ZERO },
+        problem: format!("{problem}; nothing is lost"),
+    });
+    harmless.chain(damage.lost_writes.map(|problem| CorruptRange {
+        range: Range { after: readable_through, through: CommitTs::MAX },
+        problem: format!(
+            "{problem}; later writes are lost, so the store is readable only up to {readable_through}"
+        ),
+    }))
 }
 
 #[cfg(test)]

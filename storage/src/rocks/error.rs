@@ -1,5 +1,6 @@
 //! Converts RocksDB's errors to ours. Some of them can be distinguished only by their texts.
 
+use std::io;
 use std::path::Path;
 
 use rocksdb::ErrorKind;
@@ -35,5 +36,13 @@ pub(super) fn db_error(action: &'static str, dir: &Path) -> impl Fn(rocksdb::Err
             | ErrorKind::ColumnFamilyDropped
             | ErrorKind::Unknown => Error::Internal { action, message },
         }
+    }
+}
+
+/// Returns a function that converts errors of a file that the store reads or mends itself.
+pub(super) fn file_error(path: &Path) -> impl Fn(io::Error) -> Error {
+    move |error| Error::Internal {
+        action: "check its files",
+        message: format!("{}: {error}", path.display()),
     }
 }

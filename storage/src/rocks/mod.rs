@@ -2,19 +2,25 @@
 
 mod cursor;
 mod error;
+mod flaw;
+#[cfg(test)]
+mod fuzz;
+mod log_entry;
 mod log_files;
 mod metrics;
+mod read_only;
 mod settings;
 mod sorted_file;
 
 use std::path::{Path, PathBuf};
 
-use rocksdb::{ColumnFamily, DB, DBRecoveryMode, FlushOptions, Options, WriteBatch, WriteOptions};
+use rocksdb::{ColumnFamily, DB, FlushOptions, Options, WriteBatch, WriteOptions};
 use tempfile::TempDir;
 
 use crate::Error;
 pub(crate) use cursor::{Cursor, OwnedEntry, ReadPattern};
 use error::db_error;
+pub(crate) use read_only::DamageReport;
 pub(crate) use settings::DbSettings;
 pub(crate) use sorted_file::write_sorted_file;
 
@@ -28,10 +34,13 @@ pub(crate) enum Cf {
     Log,
     Schema,
     Meta,
+    /// [`Batch::put`] writes each entry of `meta` here, too. Without these few entries, no record can be read.
+    MetaCopy,
 }
 
 impl Cf {
-    pub(crate) const ALL: [Cf; 6] = [Cf::Bundle, Cf::Pending, Cf::Commit, Cf::Log, Cf::Schema, Cf::Meta];
+    pub(crate) const ALL: [Cf; 7] =
+        [Cf::Bundle, Cf::Pending, Cf::Commit, Cf::Log, Cf::Schema, Cf::Meta, Cf::MetaCopy];
 
     pub(crate) const fn name(self) -> &'static str {
         match self {
@@ -41,6 +50,8 @@ impl Cf {
             Cf::Log => "log",
             Cf::Schema => "schema",
             Cf::Meta => "meta",
+            // Each database has this column family, so the copy needs no new format.
+            Cf::MetaCopy => "default",
         }
     }
 }
@@ -60,6 +71,10 @@ pub(crate) struct Db {
     db: DB,
     options: Options,
     dir: PathBuf,
+    /// Whether `meta` is damaged. Only a read-only database sets this.
+    reads_meta_copy: bool,
+    /// The directory that a read-only database reads in place of `dir`. It comes after `db`, so that it is deleted last.
+    _mended_copy: Option<TempDir>,
 }
 
 impl std::fmt::Debug for Db {
@@ -71,59 +86,23 @@ impl std::fmt::Debug for Db {
 impl Db {
     /// Opens the database in `dir`. Creates it if there is none.
     pub(crate) fn open(dir: &Path, settings: &DbSettings) -> Result<Self, Error> {
-        log_files::check(dir)?.iter().try_for_each(log_files::TornEnd::cut_off)?;
+        flaw::mend_in_place(dir, &log_files::find_flaws(dir)?)?;
         let options = settings.db_options();
         let families = Cf::ALL.map(|cf| (cf.name(), settings.family_options(cf)));
         let db = DB::open_cf_with_opts(&options, dir, families).map_err(db_error("open its files", dir))?;
-        Ok(Db { db, options, dir: dir.to_owned() })
+        Ok(Db { db, options, dir: dir.to_owned(), reads_meta_copy: false, _mended_copy: None })
     }
 
-    /// Opens the database in `dir` only for reading. If a sorted file cannot be opened, only the reads that need it fail.
-    pub(crate) fn open_read_only(dir: &Path, settings: &DbSettings) -> Result<Self, Error> {
-        if !dir.join("CURRENT").is_file() {
-            return Err(Error::NotAStore { dir: dir.to_owned() });
-        }
-        let mut options = settings.db_options();
-        if !log_files::check(dir)?.is_empty() {
-            // A reader cannot cut off a torn end, so RocksDB has to stop there.
-            options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
-        }
-        match Self::open_for_reading(dir, settings, options.clone()) {
-            Err(Error::Corrupt { problem, .. }) if problem.contains(".sst") => {
-                options.set_paranoid_checks(false);
-                Self::open_for_reading(dir, settings, options)
-            }
-            opened => opened,
-        }
-    }
-
-    /// Like [`Db::open_read_only`], but skips the corrupt parts of the write-ahead log. Also returns the directory with the
-    /// copy of that log.
-    pub(crate) fn open_corrupt(dir: &Path, settings: &DbSettings) -> Result<(Self, TempDir), Error> {
-        log_files::check_manifest(dir)?;
-        let copy = tempfile::tempdir().map_err(log_files::file_error(&std::env::temp_dir()))?;
-        log_files::copy_without_damage(dir, copy.path())?;
-        let mut options = settings.db_options();
-        options.set_wal_dir(copy.path());
-        options.set_wal_recovery_mode(DBRecoveryMode::SkipAnyCorruptedRecord);
-        Ok((Self::open_for_reading(dir, settings, options)?, copy))
-    }
-
-    fn open_for_reading(dir: &Path, settings: &DbSettings, mut options: Options) -> Result<Self, Error> {
-        options.create_if_missing(false);
-        options.create_missing_column_families(false);
-        let existing = DB::list_cf(&options, dir).map_err(db_error("open its files for reading", dir))?;
-        let families = Cf::ALL
-            .into_iter()
-            // Old stores have no column family `bundle`, and a read-only database cannot create it.
-            .filter(|cf| *cf != Cf::Bundle || existing.iter().any(|name| name == cf.name()))
-            .map(|cf| (cf.name(), settings.family_options(cf)));
-        let db = DB::open_cf_with_opts_for_read_only(&options, dir, families, false)
-            .map_err(db_error("open its files for reading", dir))?;
-        Ok(Db { db, options, dir: dir.to_owned() })
+    /// Whether the next [`Db::open`] and the recovery can write their files, if the disk has this much free space.
+    pub(crate) fn has_room_to_recover(&self, free_bytes: u64) -> bool {
+        let Ok(logs) = log_files::write_ahead_logs(&self.dir) else { return false };
+        let logged: u64 = logs.iter().filter_map(|log| log.metadata().ok()).map(|log| log.len()).sum();
+        // Each prewrite is written twice more: as itself, and as a record. A disk may also lack inodes.
+        free_bytes >= 2 * logged && tempfile::tempfile_in(&self.dir).is_ok()
     }
 
     fn family(&self, cf: Cf) -> &ColumnFamily {
+        let cf = if cf == Cf::Meta && self.reads_meta_copy { Cf::MetaCopy } else { cf };
         self.db.cf_handle(cf.name()).expect("every column family exists since the database was opened")
     }
 
@@ -240,9 +219,13 @@ pub(crate) struct Batch<'db> {
 impl Batch<'_> {
     pub(crate) fn put(&mut self, cf: Cf, key: &[u8], value: &[u8]) {
         self.inner.put_cf(&self.families[cf as usize], key, value);
+        if cf == Cf::Meta {
+            self.put(Cf::MetaCopy, key, value);
+        }
     }
 
     pub(crate) fn delete(&mut self, cf: Cf, key: &[u8]) {
+        debug_assert!(cf != Cf::Meta, "the copy of meta would keep the entry");
         self.inner.delete_cf(&self.families[cf as usize], key);
     }
 

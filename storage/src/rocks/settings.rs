@@ -112,7 +112,9 @@ impl DbSettings {
                 table.set_block_cache(&Cache::new_lru_cache(self.block_cache_bytes));
             }
             Cf::Bundle | Cf::Pending => options.set_compression_type(DBCompressionType::None),
-            Cf::Commit | Cf::Schema | Cf::Meta => options.set_compression_type(DBCompressionType::Lz4),
+            Cf::Commit | Cf::Schema | Cf::Meta | Cf::MetaCopy => {
+                options.set_compression_type(DBCompressionType::Lz4)
+            }
         }
         options.set_block_based_table_factory(&table);
         options

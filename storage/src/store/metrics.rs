@@ -63,4 +63,10 @@ impl Store {
     pub fn poison_reason(&self) -> Option<String> {
         self.shared().health.reason()
     }
+
+    /// Whether the store refuses writes because of a full disk, and can be opened again with this much free space.
+    pub fn can_recover_with(&self, free_bytes: u64) -> bool {
+        self.shared().health.is_out_of_space()
+            && self.shared().db().is_ok_and(|db| db.has_room_to_recover(free_bytes))
+    }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use binlog_types::{ClockHandle, CommitTs, SchemaVersion, SystemClock, Ts};
+use binlog_types::{ClockHandle, CommitTs, Range, SchemaVersion, SystemClock, Ts};
 use parking_lot::Mutex;
 
 use super::{SharedStore, Store};
@@ -49,14 +49,19 @@ fn create_dir(dir: &Path) -> io::Result<()> {
 
 /// Finds out why RocksDB cannot open a database for writing.
 fn explain_open_error(error: Error, dir: &Path, settings: &DbSettings) -> Error {
+    let is_unexplained = matches!(error, Error::Internal { .. } | Error::Corrupt { .. });
+    let Some(Ok((db, damage))) = is_unexplained.then(|| Db::open_read_only(dir, settings)) else {
+        return error;
+    };
     // A later format may have more column families. RocksDB then opens the database only for reading.
-    if matches!(error, Error::Internal { .. })
-        && let Ok(db) = Db::open_read_only(dir, settings)
-        && let Err(newer @ Error::NewerFormat { .. }) = StoreIdentity::read(&db, dir)
-    {
+    if let Err(newer @ Error::NewerFormat { .. }) = StoreIdentity::read(&db, dir) {
         return newer;
     }
-    recovery::explain_corrupt_wal(error, dir, settings)
+    drop(db);
+    let corrupt_wal = damage.lost_writes.and_then(|message| {
+        Some(Error::CorruptWal { message, readable_through: Store::open_read_only(dir).ok()?.watermark() })
+    });
+    corrupt_wal.unwrap_or(error)
 }
 
 impl Store {
@@ -132,15 +137,14 @@ impl Store {
     /// Opens the store in `dir` without writing to it, for tools that read the directory of a stopped or
     /// killed pump. Records that were not flushed yet are readable, too.
     ///
-    /// If prewrites or commits are corrupt, the store can be read up to the first record that may be missing.
-    /// See [`Store::corrupt_ranges`].
+    /// If prewrites, commits or the write-ahead log are corrupt, the store can be read up to the first record that
+    /// may be missing. See [`Store::corrupt_ranges`].
     ///
     /// If the pump is running, the store shows a snapshot from the time of this call. Later reads may fail,
     /// because the pump deletes files.
     ///
     /// # Errors
-    /// [`Error::NotAStore`], [`Error::NewerFormat`], [`Error::Corrupt`], [`Error::CorruptWal`],
-    /// [`Error::Internal`].
+    /// [`Error::NotAStore`], [`Error::NewerFormat`], [`Error::Corrupt`], [`Error::Internal`].
     pub fn open_read_only(dir: &Path) -> Result<Self, Error> {
         Self::open_for_reading(dir, false)
     }
@@ -160,10 +164,8 @@ impl Store {
         let safe_point = Arc::new(AtomicU64::new(0));
         // The age limit is unused, because a read-only database rewrites no files.
         let settings = db_settings(&tuning, Duration::MAX, &safe_point);
-        let db = Arc::new(
-            Db::open_read_only(dir, &settings)
-                .map_err(|error| recovery::explain_corrupt_wal(error, dir, &settings))?,
-        );
+        let (db, damage) = Db::open_read_only(dir, &settings)?;
+        let db = Arc::new(db);
         let identity = StoreIdentity::read(&db, dir)?;
         let stored_safe_point = read_ts(&db, meta::SAFE_POINT)?;
         safe_point.store(stored_safe_point.raw(), Ordering::Release);
@@ -205,8 +207,18 @@ impl Store {
             pairing.lower_watermark(readable_through);
             recovered_records.corrupt_ranges = corrupt_ranges;
         }
+        if damage.was_flushed_later {
+            // The stored watermark may cover commits that are lost.
+            pairing.lower_watermark(salvage::complete_in_files(&db, stored_safe_point)?);
+        }
+        let mut stored_gaps = StoredGaps::load(&db)?;
+        if damage.lost_writes.is_some() {
+            let through = salvage::before_first_record(&db, &recovered_records, pairing.watermark())?;
+            stored_gaps.may_be_purged =
+                Some(Range { after: stored_safe_point, through }).filter(|gap| !gap.is_empty());
+        }
+        recovered_records.corrupt_ranges.extend(salvage::ranges_of(damage, pairing.watermark()));
         let schema_version = stored_schema_version(&db)?;
-        let stored_gaps = StoredGaps::load(&db)?;
         let shared = Shared::new(
             db,
             identity,

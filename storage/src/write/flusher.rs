@@ -93,7 +93,7 @@ pub(crate) fn run_cycle(shared: &Shared, db: &Db, cycle: &Cycle) -> Result<(), E
     db.write(batch, Durability::Logged)?;
     if *flush_others {
         failpoints.hit(FailPoint::BeforeOtherFlushes)?;
-        for cf in [Cf::Bundle, Cf::Pending, Cf::Commit, Cf::Meta, Cf::Schema] {
+        for cf in [Cf::Bundle, Cf::Pending, Cf::Commit, Cf::Meta, Cf::MetaCopy, Cf::Schema] {
             db.flush(cf)?;
         }
         failpoints.hit(FailPoint::AfterOtherFlushes)?;

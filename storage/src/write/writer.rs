@@ -32,7 +32,7 @@ use crate::{Error, Prewrite, Write};
 
 /// Even in an idle store, watermark updates slowly fill the write-ahead log. Once they add up to
 /// `prewrite_flush_bytes` divided by this number, the writer flushes everything, so that RocksDB can delete the
-/// old log. By default, this happens after 5 MiB, or about 130,000 updates.
+/// old log. By default, this happens after 5 MiB, or about 70,000 updates.
 const WATERMARK_FLUSH_DIVISOR: usize = 32;
 
 pub(crate) struct Writer {

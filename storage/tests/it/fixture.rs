@@ -8,11 +8,12 @@ use std::path::{Path, PathBuf};
 use binlog_storage::{SchemaEntry, Store};
 use binlog_types::{CommitTs, GapReason, SchemaVersion, Ts};
 use bytes::Bytes;
+use tempfile::TempDir;
 
 use crate::support::*;
 
 /// The newest format. [`write`] creates its directory.
-pub(crate) const NEWEST: u32 = 3;
+const NEWEST: u32 = 3;
 const SAFE_POINT: u64 = 60;
 const LARGE: u64 = 300;
 const FILLER: u64 = 320;
@@ -118,9 +119,8 @@ fn every_format_that_was_ever_written_is_read() {
     assert_eq!(formats, NEWEST, "a fixture for each format");
 }
 
-#[test]
-#[ignore = "writes into the source tree, once for each format"]
-fn write() {
+/// What a crash of this version leaves of a store that passes [`check`].
+pub(crate) fn crashed_store() -> TempDir {
     let dir = quick_dir();
     let store = open(dir.path());
     store.put_schema(schema(), SchemaVersion(53)).unwrap();
@@ -144,7 +144,13 @@ fn write() {
     write_together(&store, vec![prewrite(OPEN), prewrite(OPEN + 1), rollback(OPEN + 1)]).unwrap();
     barrier(&store);
     check(&store, "as it was made");
-    let image = crash_image(dir.path());
+    crash_image(dir.path())
+}
+
+#[test]
+#[ignore = "writes into the source tree, once for each format"]
+fn write() {
+    let image = crashed_store();
     let target = fixtures().join(format!("format-{NEWEST}"));
     std::fs::create_dir_all(fixtures()).unwrap();
     std::fs::create_dir(&target).unwrap();

@@ -217,7 +217,7 @@ impl Pumps {
         if self.are_replicas() {
             let note =
                 |pump: &UnreachablePump| format!("note: pump {} is not read: {}", pump.host, pump.message);
-            return self.unreachable.iter().map(note).collect();
+            return self.unreachable.iter().map(note).chain(self.stores.damage_notes()).collect();
         }
         let named = "note: only the pumps that were named are read; if the cluster has others, their binlogs are missing";
         let named = (!self.has_registry && !self.running.is_empty()).then(|| named.to_owned());

@@ -126,11 +126,15 @@ impl Stores {
                 local_time(watermark.ts())
             )
         });
-        let corrupt_stores = self.dirs.iter().flat_map(|dir| {
+        notes.chain(self.damage_notes()).collect()
+    }
+
+    /// Tells the user which stores are corrupt.
+    pub(super) fn damage_notes(&self) -> impl Iterator<Item = String> {
+        self.dirs.iter().flat_map(|dir| {
             let damage = dir.store().corrupt_ranges().into_iter();
             damage.map(|corrupt| format!("note: {} is corrupt: {}", dir.name(), corrupt.problem))
-        });
-        notes.chain(corrupt_stores).collect()
+        })
     }
 
     /// What each store has.

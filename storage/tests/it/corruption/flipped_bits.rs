@@ -16,8 +16,12 @@ use crate::support::*;
 
 /// A store with records in files and in the write-ahead log, with gaps, a schema and an unresolved prewrite.
 fn crashed_store() -> TempDir {
+    copy_of(&fixture::crashed_store())
+}
+
+fn copy_of(store: &TempDir) -> TempDir {
     let dir = quick_dir();
-    fixture::copy(&fixture::fixtures().join(format!("format-{}", fixture::NEWEST)), dir.path());
+    fixture::copy(store.path(), dir.path());
     dir
 }
 
@@ -41,9 +45,9 @@ fn facts(store: &Store) -> Result<String, Error> {
 fn outcome(opened: Result<Store, Error>, intact: &Store, place: &str) -> &'static str {
     let Ok(store) = opened else { return "refused" };
     let corrupt = store.verify().unwrap().corrupt_ranges;
-    if corrupt.is_empty() {
+    if corrupt.iter().all(|corrupt| corrupt.range.is_empty()) {
         assert_eq!((rows(&store), facts(&store)), (rows(intact), facts(intact)), "{place}");
-        return "unharmed";
+        return if corrupt.is_empty() { "unharmed" } else { "corrected" };
     }
     assert_eq!(store.safe_point(), intact.safe_point(), "{place}");
     let mut readable = 0;
@@ -68,11 +72,13 @@ fn a_flipped_bit_in_any_file_never_changes_a_result() {
     let mut outcomes = BTreeMap::new();
     for file in files(original.path()) {
         for _ in 0..rounds(2) {
-            let (dir, bit) = (crashed_store(), random.random_range(0..bits(&file)));
+            let (dir, bit) = (copy_of(&original), random.random_range(0..bits(&file)));
             let name = file.file_name().unwrap().to_str().unwrap();
             flip_bit(&dir.path().join(name), bit);
             let place = format!("bit {bit} of {name}");
             let reading = outcome(Store::open_read_only(dir.path()), &intact, &place);
+            assert_ne!(reading, "refused", "{place}: {:?}", Store::open_read_only(dir.path()).err());
+            assert!(name.ends_with(".sst") || reading == "corrected", "{place}: {reading}");
             let writing = outcome(Store::open(dir.path(), options()).inspect(barrier), &intact, &place);
             *outcomes.entry((name.to_owned(), reading, writing)).or_insert(0) += 1;
         }
@@ -82,27 +88,68 @@ fn a_flipped_bit_in_any_file_never_changes_a_result() {
 
 /// RocksDB alone takes a raised length for the end of the file, and never returns from some wrong types.
 #[test]
-fn a_flipped_bit_in_the_header_of_an_entry_is_found() {
+fn a_flipped_bit_in_the_header_of_an_entry_is_corrected() {
     let dir = crashed_store();
     for file in [newest(dir.path(), "log"), files(dir.path()).pop().unwrap()] {
-        let (offsets, name) = (entry_offsets(&file), file.file_name().unwrap().to_str().unwrap());
+        let offsets = entry_offsets(&file);
         for offset in [offsets[0], offsets[offsets.len() / 2], offsets[offsets.len() - 1]] {
             // The length and the type follow the checksum.
             for bit in (32..56).map(|bit| 8 * offset as u64 + bit) {
                 flip_bit(&file, bit);
-                for opened in [Store::open_read_only(dir.path()), Store::open(dir.path(), options())] {
-                    let error = opened.expect_err(&format!("bit {bit} of {name}"));
-                    assert!(
-                        error.to_string().contains(&format!("offset {offset} of {}", file.display())),
-                        "{error}"
-                    );
-                    assert_eq!(matches!(error, Error::CorruptWal { .. }), name.ends_with(".log"), "{error}");
-                }
+                let corrupt = Store::open_read_only(dir.path()).unwrap().corrupt_ranges();
+                let place =
+                    format!("bit {} of the byte at offset {} of {}", bit % 8, bit / 8, file.display());
+                assert!(
+                    matches!(&corrupt[..], [one] if one.range.is_empty() && one.problem.contains(&place)),
+                    "{corrupt:?}"
+                );
                 flip_bit(&file, bit);
             }
         }
     }
-    fixture::check(&open(dir.path()), "the refusals have changed nothing");
+    fixture::check(&open(dir.path()), "the readers have changed nothing");
+}
+
+#[test]
+fn a_pump_corrects_a_flipped_bit_in_each_of_its_log_files() {
+    let dir = crashed_store();
+    for file in [newest(dir.path(), "log"), files(dir.path()).pop().unwrap(), dir.path().join("CURRENT")] {
+        flip_bit(&file, bits(&file) / 2);
+    }
+    assert_eq!(Store::open_read_only(dir.path()).unwrap().corrupt_ranges().len(), 3);
+    fixture::check(&open(dir.path()), "corrected");
+    fixture::check(&Store::open_read_only(dir.path()).unwrap(), "corrected on the disk");
+}
+
+#[test]
+fn two_flipped_bits_in_the_manifest_are_refused() {
+    let dir = crashed_store();
+    let manifest = files(dir.path()).pop().unwrap();
+    let offset = *entry_offsets(&manifest).last().unwrap();
+    [0, 1].into_iter().for_each(|bit| flip_bit(&manifest, 8 * (offset as u64 + 8) + bit));
+    for opened in [Store::open_read_only(dir.path()), Store::open(dir.path(), options())] {
+        let error = opened.unwrap_err().to_string();
+        assert!(error.contains(&format!("offset {offset} of {}", manifest.display())), "{error}");
+    }
+}
+
+#[test]
+fn a_reader_needs_only_one_copy_of_meta() {
+    let original = crashed_store();
+    let intact = Store::open_read_only(original.path()).unwrap();
+    let families = rocksdb::DB::list_cf(&Default::default(), original.path()).unwrap();
+    let db =
+        rocksdb::DB::open_cf_for_read_only(&Default::default(), original.path(), families, false).unwrap();
+    for family in ["meta", "default"] {
+        let file =
+            db.live_files().unwrap().into_iter().find(|file| file.column_family_name == family).unwrap();
+        // In the entries, and in the footer.
+        for bit in [20, 8 * file.size as u64 - 1] {
+            let dir = copy_of(&original);
+            flip_bit(&dir.path().join(file.name.trim_start_matches('/')), bit);
+            assert_eq!(outcome(Store::open_read_only(dir.path()), &intact, family), "corrected");
+        }
+    }
 }
 
 #[test]

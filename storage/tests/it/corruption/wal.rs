@@ -1,8 +1,13 @@
 //! Tests a write-ahead log that is torn or corrupt.
 
-use binlog_storage::{Error, ErrorKind, Store};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 
-use super::{corrupt_file, edit, entry_offsets, filled, fragment_key, newest};
+use binlog_storage::{Error, ErrorKind, Store};
+use binlog_testdisk::flip_bit;
+use binlog_types::{CommitTs, Range};
+
+use super::{commits, corrupt_file, entry_offsets, filled, newest, store_with};
 use crate::support::*;
 
 #[test]
@@ -43,70 +48,94 @@ fn a_sector_of_zeros_is_cut_off_only_if_it_was_never_synced() {
     assert_eq!(rows(&open(torn.path())), rows(&store));
 
     let damaged = with_zeros_in_entry_at(offsets[3]);
-    for opened in [Store::open_read_only(damaged.path()), Store::open(damaged.path(), options())] {
-        assert!(matches!(opened, Err(Error::CorruptWal { .. })), "{opened:?}");
-    }
+    let refused = Store::open(damaged.path(), options());
+    assert!(matches!(refused, Err(Error::CorruptWal { .. })), "{refused:?}");
 }
 
-#[test]
-fn a_store_with_a_corrupt_write_ahead_log_does_not_open() {
-    let dir = tempfile::tempdir().unwrap();
-    let _store = filled(dir.path());
-    let image = crash_image(dir.path());
-    corrupt_file(&newest(image.path(), "log"));
-    for refused in
-        [Store::open(image.path(), options()).unwrap_err(), Store::open_read_only(image.path()).unwrap_err()]
-    {
-        assert_eq!(refused.kind(), ErrorKind::Corrupted, "{refused}");
-        // No file was flushed yet.
-        let Error::CorruptWal { complete_through, highest_commit, .. } = &refused else {
-            panic!("{refused}")
-        };
-        assert!(complete_through.raw() == 0 && (11..=49).contains(&highest_commit.raw()), "{refused}");
-    }
+fn sizes(dir: &Path) -> BTreeMap<PathBuf, u64> {
+    let paths = dir.read_dir().unwrap().map(|entry| entry.unwrap().path());
+    paths.map(|path| (path.clone(), path.metadata().unwrap().len())).collect()
 }
 
+/// Checks that a pump refuses the damaged copy of `intact`, and that a reader gets all records of the range that it
+/// returns.
+fn readable_range(damaged: &Path, intact: &Store) -> Range {
+    let before = sizes(damaged);
+    let refused = Store::open(damaged, options()).unwrap_err();
+    assert_eq!(refused.kind(), ErrorKind::Corrupted, "{refused}");
+    let Error::CorruptWal { readable_through, .. } = refused else { panic!("{refused}") };
+    let store = Store::open_read_only(damaged).unwrap();
+    let begin = store.gaps().last().map_or(store.safe_point(), |gap| gap.range.through);
+    let readable = Range { after: begin, through: store.watermark() };
+    let [corrupt] = &store.verify().unwrap().corrupt_ranges[..] else { panic!("{:?}", store.verify()) };
+    assert_eq!(
+        (readable.through, corrupt.range),
+        (readable_through, Range { after: readable_through, through: CommitTs::MAX })
+    );
+    assert!(store.gaps().len() <= 1, "{:?}", store.gaps());
+    let expected = (0..=readable.through.raw())
+        .skip(readable.after.raw() as usize + 1)
+        .filter(|at| COMMITS.contains(at) && at % 2 == 1);
+    assert_eq!(commits(&store), expected.collect::<Vec<_>>());
+    let mut kept = rows(intact);
+    kept.retain(|row| readable.contains(CommitTs::new(row.commit)));
+    assert!(rows(&store).ends_with(&kept));
+    assert_eq!(before, sizes(damaged), "looking changes nothing");
+    readable
+}
+
+/// Each odd number is the commit_ts of a transaction.
+const COMMITS: std::ops::Range<u64> = 11..50;
+
 #[test]
-fn the_error_of_a_corrupt_write_ahead_log_says_what_is_complete_in_files() {
+fn a_store_with_a_corrupt_write_ahead_log_can_be_read_up_to_the_damage() {
     let dir = tempfile::tempdir().unwrap();
     let store = filled(dir.path());
-    store.flush().unwrap();
-    // The log has several blocks. One of them becomes unreadable.
-    let mut random = 1_u64;
-    let mut noise = || {
-        random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-        (random >> 56) as u8
-    };
-    for n in 0..100 {
-        let payload: Vec<u8> = (0..2000).map(|_| noise()).collect();
-        store.write(prewrite_of(110 + 2 * n, payload.into())).unwrap();
-        store.write(commit(110 + 2 * n, 111 + 2 * n)).unwrap();
-    }
     let image = crash_image(dir.path());
     corrupt_file(&newest(image.path(), "log"));
-    let before: Vec<_> = std::fs::read_dir(image.path()).unwrap().map(|e| e.unwrap().file_name()).collect();
-    let refused = Store::open_read_only(image.path()).unwrap_err();
-    let Error::CorruptWal { complete_through, highest_commit, .. } = &refused else { panic!("{refused}") };
-    assert!(
-        (49..=highest_commit.raw()).contains(&complete_through.raw()) && highest_commit.raw() <= 309,
-        "{refused}"
-    );
-    let left: Vec<_> = std::fs::read_dir(image.path()).unwrap().map(|e| e.unwrap().file_name()).collect();
-    assert_eq!(before, left, "looking changes nothing");
-    // The commits that the error calls safe are there without a write-ahead log.
-    for file in left.iter().filter(|name| name.to_string_lossy().ends_with(".log")) {
-        std::fs::remove_file(image.path().join(file)).unwrap();
-    }
-    let expected =
-        (10_u64..49).step_by(2).chain((110..309).step_by(2)).filter(|start| *start < complete_through.raw());
-    edit(image.path(), |db| {
-        let log = db.cf_handle("log").unwrap();
-        for start in expected {
-            assert!(
-                db.get_cf(log, fragment_key(start, start + 1, 0)).unwrap().is_some(),
-                "commit {} is gone",
-                start + 1
-            );
+    let readable = readable_range(image.path(), &store);
+    assert!(readable.after.raw() == 10 && (15..45).contains(&readable.through.raw()), "{readable}");
+}
+
+/// The lost entry may be the one with the safe point.
+#[test]
+fn no_lost_entry_hides_a_record_in_silence() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = store_with(dir.path(), (10..20).step_by(2));
+    store.flush().unwrap();
+    for start in (20..50).step_by(2) {
+        store.write(prewrite(start)).unwrap();
+        store.write(commit(start, start + 1)).unwrap();
+        if start == 30 {
+            store.gc(CommitTs::new(20)).unwrap();
         }
-    });
+    }
+    barrier(&store);
+    for offset in entry_offsets(&newest(dir.path(), "log")) {
+        let image = crash_image(dir.path());
+        [0, 1]
+            .into_iter()
+            .for_each(|bit| flip_bit(&newest(image.path(), "log"), 8 * (offset as u64 + 8) + bit));
+        assert!(readable_range(image.path(), &store).through.raw() >= 19, "the entry at {offset}");
+    }
+}
+
+/// The store flushes one column family after the other. So the watermark in a file may cover commits that are only in the
+/// write-ahead log.
+#[test]
+fn a_flushed_watermark_does_not_cover_lost_commits() {
+    let dir = tempfile::tempdir().unwrap();
+    store_with(dir.path(), (10..20).step_by(2)).close().unwrap();
+    let store = store_with(dir.path(), (20..50).step_by(2));
+    let image = crash_image(dir.path());
+    let log = newest(image.path(), "log");
+    let options =
+        rocksdb::Options::default().get_options_from_string("avoid_flush_during_recovery=true").unwrap();
+    let db =
+        rocksdb::DB::open_cf(&options, image.path(), rocksdb::DB::list_cf(&options, image.path()).unwrap())
+            .unwrap();
+    db.flush_cf(db.cf_handle("meta").unwrap()).unwrap();
+    drop(db);
+    corrupt_file(&log);
+    assert_eq!(readable_range(image.path(), &store), range(10, 19));
 }

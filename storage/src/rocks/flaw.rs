@@ -1,0 +1,122 @@
+//! A flaw in a write-ahead log, the MANIFEST or CURRENT, and how to mend it: in place for a pump, in a copy for a reader.
+
+use std::fmt;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Seek as _, SeekFrom};
+use std::os::unix::fs::{FileExt as _, symlink};
+use std::path::{Path, PathBuf};
+
+use tempfile::TempDir;
+
+use super::error::file_error;
+use crate::Error;
+
+#[derive(Debug)]
+pub(super) struct Flaw {
+    pub(super) path: PathBuf,
+    pub(super) offset: u64,
+    pub(super) kind: FlawKind,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum FlawKind {
+    /// The rest of the file was never synced, and a power failure has lost some of its sectors.
+    TornEnd,
+    /// The bit with this number in the byte at the offset has flipped.
+    FlippedBit(usize),
+    /// An entry that may have been durable is lost. So the rest of the file and these later files are of no use.
+    LostEntry { later_files: Vec<PathBuf> },
+}
+
+impl fmt::Display for Flaw {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let place = format!("offset {} of {}", self.offset, self.path.display());
+        match self.kind {
+            FlawKind::TornEnd => write!(f, "a power failure has interrupted the write at {place}"),
+            FlawKind::FlippedBit(bit) => write!(f, "bit {bit} of the byte at {place} has flipped"),
+            FlawKind::LostEntry { .. } => write!(f, "the entry at {place} is damaged"),
+        }
+    }
+}
+
+impl Flaw {
+    pub(super) fn flipped_bit(path: &Path, bit: u64) -> Self {
+        Flaw { path: path.to_owned(), offset: bit / 8, kind: FlawKind::FlippedBit((bit % 8) as usize) }
+    }
+
+    pub(super) fn loses_writes(&self) -> bool {
+        matches!(self.kind, FlawKind::LostEntry { .. })
+    }
+
+    pub(super) fn to_error(&self, dir: &Path) -> Error {
+        Error::Corrupt { position: dir.display().to_string(), problem: self.to_string() }
+    }
+
+    /// Mends the file at `path`, which is the flawed one or its copy.
+    fn mend(&self, path: &Path) -> io::Result<File> {
+        let file = OpenOptions::new().read(true).write(true).open(path)?;
+        if let FlawKind::FlippedBit(bit) = self.kind {
+            let mut byte = [0];
+            file.read_exact_at(&mut byte, self.offset)?;
+            file.write_all_at(&[byte[0] ^ (1 << bit)], self.offset)?;
+        } else {
+            file.set_len(self.offset)?;
+        }
+        Ok(file)
+    }
+
+    /// Saves the bytes that are cut off. A disk that has lost a synced sector at the end of a file leaves the same ones.
+    fn save_end(&self) -> Result<PathBuf, Error> {
+        let Flaw { path, offset, .. } = self;
+        let copy = path.with_file_name(format!("cut-off-{}", path.file_name().unwrap_or_default().display()));
+        let save = || {
+            let (mut from, mut to) = (File::open(path)?, File::create(&copy)?);
+            from.seek(SeekFrom::Start(*offset))?;
+            io::copy(&mut from, &mut to).and_then(|_| to.sync_all())
+        };
+        save().map_err(file_error(&copy))?;
+        Ok(copy)
+    }
+}
+
+/// Mends the files of `dir`. If that would lose a durable write, fails and changes nothing.
+pub(super) fn mend_in_place(dir: &Path, flaws: &[Flaw]) -> Result<(), Error> {
+    if let Some(lost) = flaws.iter().find(|flaw| flaw.loses_writes()) {
+        return Err(lost.to_error(dir));
+    }
+    for flaw in flaws {
+        if flaw.kind == FlawKind::TornEnd {
+            let copy = flaw.save_end()?;
+            tracing::warn!(file = %flaw.path.display(), flaw.offset, copy = %copy.display(), "cutting off writes that a power failure has interrupted");
+        } else {
+            tracing::error!(%flaw, "correcting a flipped bit. Nothing is lost, but check the disk and the memory of this machine");
+        }
+        flaw.mend(&flaw.path).and_then(|file| file.sync_all()).map_err(file_error(&flaw.path))?;
+    }
+    Ok(())
+}
+
+/// Makes a temporary directory with mended copies of the flawed files of `dir`, and with links to the others.
+pub(super) fn mend_in_copy(dir: &Path, flaws: &[Flaw]) -> Result<TempDir, Error> {
+    let copy = tempfile::tempdir().map_err(file_error(&std::env::temp_dir()))?;
+    let is_useless = |path: &PathBuf| {
+        flaws.iter().any(
+            |flaw| matches!(&flaw.kind, FlawKind::LostEntry { later_files } if later_files.contains(path)),
+        )
+    };
+    for entry in fs::read_dir(dir).map_err(file_error(dir))? {
+        let entry = entry.map_err(file_error(dir))?;
+        let (from, to) = (entry.path(), copy.path().join(entry.file_name()));
+        let mut own_flaws = flaws.iter().filter(|flaw| flaw.path == from).peekable();
+        if own_flaws.peek().is_some() {
+            // `fs::copy` would also copy the permissions, and the file may be read-only.
+            let copied = File::open(&from).and_then(|mut from| io::copy(&mut from, &mut File::create(&to)?));
+            copied
+                .and_then(|_| own_flaws.try_for_each(|flaw| flaw.mend(&to).map(drop)))
+                .map_err(file_error(&to))?;
+        } else if !is_useless(&from) {
+            std::path::absolute(from).and_then(|from| symlink(from, &to)).map_err(file_error(&to))?;
+        }
+    }
+    Ok(copy)
+}

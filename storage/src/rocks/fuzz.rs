@@ -1,0 +1,60 @@
+//! The fuzz targets for RocksDB's own files.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+
+use binlog_types::{ClusterId, CommitTs, NodeId, SchemaVersion, StartTs, SystemClock};
+
+use crate::format::fuzz::drive;
+use crate::{Commit, Options, Prewrite, Store, Write};
+
+/// The names and the bytes of the files of a running store: some records are flushed, and some are not.
+fn files() -> &'static [(PathBuf, Vec<u8>)] {
+    static FILES: OnceLock<Vec<(PathBuf, Vec<u8>)>> = OnceLock::new();
+    FILES.get_or_init(|| {
+        let dir = tempfile::tempdir().unwrap();
+        let options = Options::new(ClusterId(1), NodeId::new("pump").unwrap(), SystemClock::handle());
+        let store = Store::open(dir.path(), Options { oracle_ts: CommitTs::MAX, ..options }).unwrap();
+        for start in (10..30).step_by(2) {
+            let (start_ts, commit_ts) = (StartTs::new(start), CommitTs::new(start + 1));
+            let (key, payload, extra) = ("key".into(), "rows ".repeat(20).into(), "".into());
+            let prewrite = Prewrite { start_ts, schema_version: SchemaVersion(1), ddl: false, key, payload };
+            store.write(Write::Prewrite(prewrite)).unwrap();
+            store.write(Write::Commit(Commit { start_ts, commit_ts, extra })).unwrap();
+            if start == 20 {
+                store.flush().unwrap();
+            }
+        }
+        let paths = dir.path().read_dir().unwrap().map(|entry| entry.unwrap().path());
+        let mut files: Vec<_> = paths
+            .filter_map(|path| Some((PathBuf::from(path.file_name()?), fs::read(&path).ok()?)))
+            .collect();
+        files.retain(|(name, _)| {
+            name.extension().is_some()
+                || ["CURRENT", "MANIFEST"].iter().any(|start| name.to_string_lossy().starts_with(start))
+        });
+        files.sort();
+        files
+    })
+}
+
+/// The first byte says which file the others replace.
+fn store_files(data: &[u8]) {
+    let Some((number, bytes)) = data.split_first() else { return };
+    let (replaced, _) = &files()[usize::from(*number) % files().len()];
+    drive::with_file(&replaced.to_string_lossy(), bytes, |dir: &Path| {
+        files()
+            .iter()
+            .filter(|(name, _)| name != replaced)
+            .for_each(|(name, bytes)| fs::write(dir.join(name), bytes).unwrap());
+        let _ = Store::open_read_only(dir).and_then(|store| store.verify());
+    });
+}
+
+#[test]
+fn no_file_makes_a_reader_of_the_store_panic() {
+    let seeds: Vec<_> =
+        (0..).zip(files()).map(|(number, (_, bytes))| [&[number][..], bytes].concat()).collect();
+    drive::drive(&[("store_files", store_files)], &seeds);
+}

@@ -1,0 +1,96 @@
+//! Opens a database only for reading, and reads around its damage.
+
+use std::path::Path;
+
+use rocksdb::{DB, Options};
+
+use super::error::db_error;
+use super::flaw::{self, FlawKind};
+use super::{Cf, Db, DbSettings, ReadPattern, log_files};
+use crate::Error;
+
+/// What [`Db::open_read_only`] has found.
+#[derive(Debug, Default)]
+pub(crate) struct DamageReport {
+    /// Damage that costs no data.
+    pub(crate) harmless: Vec<String>,
+    /// The first lost entry of the write-ahead log. The database lacks all writes from there on, except those in files.
+    pub(crate) lost_writes: Option<String>,
+    /// Whether a flush has begun after the lost entry. Some column families then have later writes than others.
+    pub(crate) was_flushed_later: bool,
+}
+
+impl Db {
+    /// Opens the database in `dir`, and changes nothing there. If a sorted file cannot be opened, only the reads that need it
+    /// fail.
+    pub(crate) fn open_read_only(dir: &Path, settings: &DbSettings) -> Result<(Self, DamageReport), Error> {
+        if !dir.join("CURRENT").is_file() {
+            return Err(Error::NotAStore { dir: dir.to_owned() });
+        }
+        let flaws = log_files::find_flaws(dir)?;
+        let mended_copy = (!flaws.is_empty()).then(|| flaw::mend_in_copy(dir, &flaws)).transpose()?;
+        let files = mended_copy.as_ref().map_or(dir, |copy| copy.path());
+        let mut options = settings.db_options();
+        options.create_if_missing(false);
+        options.create_missing_column_families(false);
+        let open = |options: &Options| {
+            open(files, settings, options).map_err(db_error("open its files for reading", dir))
+        };
+        let db = match open(&options) {
+            Err(error) if error.to_string().contains(".sst") => {
+                options.set_paranoid_checks(false);
+                open(&options)
+            }
+            opened => opened,
+        }?;
+        let mut db =
+            Db { db, options, dir: dir.to_owned(), reads_meta_copy: false, _mended_copy: mended_copy };
+        let mut report = DamageReport::default();
+        for flaw in flaws {
+            match &flaw.kind {
+                FlawKind::TornEnd => {}
+                FlawKind::FlippedBit(_) => report.harmless.push(flaw.to_string()),
+                FlawKind::LostEntry { later_files } => {
+                    report.lost_writes = Some(flaw.to_string());
+                    // Each flush begins a new write-ahead log.
+                    report.was_flushed_later = !later_files.is_empty();
+                }
+            }
+        }
+        report.harmless.extend(db.choose_meta());
+        Ok((db, report))
+    }
+
+    /// Reads `meta` from its copy if only that is intact. Returns the error of the other one.
+    fn choose_meta(&mut self) -> Option<String> {
+        let error = match (self.count_entries(Cf::Meta), self.count_entries(Cf::MetaCopy)) {
+            (Ok(_), Err(error)) => error,
+            // Earlier versions made no copy.
+            (Err(error), Ok(1..)) => {
+                self.reads_meta_copy = true;
+                error
+            }
+            _ => return None,
+        };
+        Some(format!("one of the two copies of meta cannot be read: {error}"))
+    }
+
+    fn count_entries(&self, cf: Cf) -> Result<usize, Error> {
+        let (mut cursor, mut count) = (self.cursor(cf, &[], None, ReadPattern::FewEntries), 0);
+        while cursor.entry()?.is_some() {
+            count += 1;
+            cursor.advance();
+        }
+        Ok(count)
+    }
+}
+
+fn open(files: &Path, settings: &DbSettings, options: &Options) -> Result<DB, rocksdb::Error> {
+    let existing = DB::list_cf(options, files)?;
+    let families = Cf::ALL
+        .into_iter()
+        // Old stores have no column family `bundle`, and a read-only database cannot create it.
+        .filter(|cf| *cf != Cf::Bundle || existing.iter().any(|name| name == cf.name()))
+        .map(|cf| (cf.name(), settings.family_options(cf)));
+    DB::open_cf_with_opts_for_read_only(options, files, families, false)
+}
