@@ -142,12 +142,14 @@ impl SchemaNotifier {
 pub(crate) struct DiskSpace {
     available: AtomicU64,
     limit: u64,
+    /// Cancelled when a write has failed because the disk was full, and the store can now recover.
+    pub(crate) has_room_again: CancellationToken,
 }
 
 impl DiskSpace {
     /// The pump refuses prewrites when `limit` bytes or fewer are free. 0: never.
     pub(crate) fn new(limit: u64) -> Self {
-        DiskSpace { available: AtomicU64::new(u64::MAX), limit }
+        DiskSpace { available: AtomicU64::new(u64::MAX), limit, has_room_again: CancellationToken::new() }
     }
 
     pub(crate) fn record(&self, available: u64) {

@@ -48,6 +48,7 @@ mod run;
 mod run_time;
 mod schema_follower;
 mod serve;
+mod sockets;
 mod status_log;
 mod store_writer;
 mod takeover;

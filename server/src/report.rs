@@ -100,7 +100,7 @@ pub(crate) fn metrics_text(context: &Context) -> Result<String, prometheus::Erro
 
 fn problems(context: &Context) -> Vec<String> {
     let poisoned = context.store.poison_reason().map(|reason| {
-        format!("The pump refuses writes. Check its disk, then restart it. A write failed: {reason}")
+        format!("The pump refuses writes. If its disk is full, free space. Otherwise check the disk, and restart the pump. A write failed: {reason}")
     });
     let full = context.disk.shortage().map(|_| {
         "The disk is full, so the pump refuses prewrites. Free space, or shorten gc. A hold or a drainer that is behind keeps GC from deleting.".to_owned()

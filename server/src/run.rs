@@ -1,7 +1,6 @@
 //! Starts and stops a pump. All steps are here, in order.
 
 use std::net::SocketAddr;
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
@@ -13,7 +12,6 @@ use binlog_storage::{Options, Store};
 use binlog_types::{ClockHandle, ClusterId, CommitTs, NodeId, SystemClock, Ts};
 use futures::FutureExt;
 use parking_lot::Mutex;
-use tokio::net::{TcpSocket, UnixListener};
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -33,6 +31,7 @@ use crate::registry_copy::RegistryCopy;
 use crate::resolver::OutcomeClient;
 use crate::run_time::RunTime;
 use crate::serve::Services;
+use crate::sockets::{bind, listen_on_socket};
 use crate::takeover::Takeover;
 use crate::watermark::WatermarkNotifier;
 use crate::{
@@ -71,6 +70,14 @@ pub struct Pump {
     tasks: JoinSet<()>,
     /// Keeps the data directory locked until the pump has stopped.
     data_dir: DataDir,
+    /// For the restart after a full disk.
+    config: Config,
+}
+
+#[derive(PartialEq)]
+enum Next {
+    Stop,
+    Restart,
 }
 
 /// Starts a pump. When this returns, the pump is online.
@@ -182,7 +189,7 @@ async fn start_unless_shutdown(config: Config, shutdown: impl Future<Output = ()
     let (services, acceptor) = Services::start(&context, listener, unix_listener)?;
     let mut tasks = JoinSet::new();
     tasks.spawn(acceptor.run(context.stop.clone()));
-    let mut pump = Pump { context: context.clone(), addr, services, tasks, data_dir };
+    let mut pump = Pump { context: context.clone(), addr, services, tasks, data_dir, config };
     let went_online = tokio::select! {
         result = pump.go_online(lease, now, cluster_access.pd, cluster_access.embedded) => result,
         () = &mut shutdown => Err(Error::Interrupted),
@@ -200,31 +207,6 @@ async fn start_unless_shutdown(config: Config, shutdown: impl Future<Output = ()
 
 fn metrics_error(error: prometheus::Error) -> Error {
     Error::Config(format!("cannot create the metrics: {error}"))
-}
-
-/// Reserves the address without listening yet.
-async fn bind(settings: &Settings) -> Result<(TcpSocket, SocketAddr), Error> {
-    let addr = settings.addr.to_string();
-    // An empty host means every address, as in Go.
-    let bind_addr = if settings.addr.host.is_empty() { format!("0.0.0.0{addr}") } else { addr.clone() };
-    let listen_error = |cause| Error::Listen { addr: addr.clone(), cause };
-    let mut last_error = std::io::ErrorKind::AddrNotAvailable.into();
-    for addr in tokio::net::lookup_host(bind_addr).await.map_err(listen_error)? {
-        match bind_to(addr) {
-            Ok(bound) => return Ok(bound),
-            Err(error) => last_error = error,
-        }
-    }
-    Err(listen_error(last_error))
-}
-
-fn bind_to(addr: SocketAddr) -> std::io::Result<(TcpSocket, SocketAddr)> {
-    let socket = if addr.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-    // Connections of the previous process may not be closed yet.
-    socket.set_reuseaddr(true)?;
-    socket.bind(addr)?;
-    let addr = socket.local_addr()?;
-    Ok((socket, addr))
 }
 
 /// Takes over this pump's name. Fails if another pump used the name last, and drainers may still need binlogs that only that pump has. With PD, also
@@ -249,19 +231,6 @@ async fn take_over_name(
         data_dir.block_original()?;
     }
     Ok(entry.map_or(NodeState::Offline, |entry| entry.state))
-}
-
-/// Listens on a unix socket. Replaces the socket file of a process that has ended, but not one that is in use.
-fn listen_on_socket(path: &Path) -> Result<UnixListener, Error> {
-    let listen_error = |cause| Error::Listen { addr: path.display().to_string(), cause };
-    match std::os::unix::net::UnixStream::connect(path) {
-        Ok(_) => return Err(listen_error(std::io::ErrorKind::AddrInUse.into())),
-        Err(e) if e.kind() == std::io::ErrorKind::ConnectionRefused => {
-            std::fs::remove_file(path).map_err(listen_error)?;
-        }
-        Err(_) => {}
-    }
-    UnixListener::bind(path).map_err(listen_error)
 }
 
 /// Opens the store, and checks that it fits the setting `capture`. With that setting, prepares a new store for captured
@@ -400,24 +369,45 @@ impl Pump {
 
     /// Serves until `shutdown` ends, or until an operator pauses or closes the pump. Then stops it.
     ///
+    /// If a write fails because the disk is full, the pump stops and starts again once there is room.
+    ///
     /// # Errors
-    /// When the store cannot be closed cleanly.
-    pub async fn run_until(self, shutdown: impl Future<Output = ()>) -> Result<(), Error> {
-        let context = self.context.clone();
-        let mut state_changes = context.node.state_changes();
+    /// When the store cannot be closed cleanly, or the pump cannot start again.
+    pub async fn run_until(mut self, shutdown: impl Future<Output = ()>) -> Result<(), Error> {
         // Fused, because it is polled again after it has ended.
         let mut shutdown = std::pin::pin!(shutdown.fuse());
+        while self.serve(&mut shutdown).await == Next::Restart {
+            tracing::warn!("the disk has room again; the pump restarts to accept writes");
+            let config = self.config.clone();
+            // This error is the failed write, which the store has logged.
+            let _ = self.stop().await;
+            self = match Box::pin(start_unless_shutdown(config, &mut shutdown)).await {
+                Err(Error::Interrupted) => return Ok(()),
+                started => started?,
+            };
+        }
+        self.stop().await
+    }
+
+    async fn serve(&self, mut shutdown: impl Future<Output = ()> + Unpin) -> Next {
+        let context = &self.context;
+        let mut state_changes = context.node.state_changes();
         tokio::select! {
             () = &mut shutdown => {
                 tracing::info!("got a signal to stop");
                 // The request fails if an operator has already paused or closed the pump.
                 let _ = context.node.request(Action::Pause);
             }
+            () = context.disk.has_room_again.cancelled() => {
+                if context.node.request(Action::Pause).is_ok() {
+                    return Next::Restart;
+                }
+            }
             _ = state_changes.wait_for(|state| matches!(state, NodeState::Pausing | NodeState::Closing)) => {}
         }
         if context.node.state() == NodeState::Closing {
             tokio::select! {
-                result = drain::wait_until_drained(&context) => match result {
+                result = drain::wait_until_drained(context) => match result {
                     DrainResult::Complete => {}
                     DrainResult::Forced(waiting) => {
                         tracing::error!(?waiting, "an operator took the pump offline before every drainer had read all binlogs; the drainers in `waiting` lose the rest, and unresolved transactions are lost");
@@ -433,7 +423,7 @@ impl Pump {
                 }
             }
         }
-        self.stop().await
+        Next::Stop
     }
 
     /// Stops the pump in this order: publish the new state, end the streams, answer open requests, end the background tasks, publish the

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use binlog_proto::binlog::Binlog;
 use binlog_storage::Store;
 use binlog_testdisk::{Disk, SmallDisk};
 use binlog_testkit::{Process, free_port, wait_until};
@@ -81,9 +82,8 @@ impl Pump {
         timeout(PATIENCE, answers).await.unwrap_or_else(|_| panic!("{path} never says {text:?}"));
     }
 
-    /// The pump refuses writes because of `cause`, but still serves readers. After `repair` and a restart, it has all that it
-    /// has acknowledged.
-    async fn stops_writing(mut self, cause: &str, repair: impl FnOnce(&Path)) {
+    /// The pump refuses writes because of `cause`, but still serves readers. Returns the refused prewrite.
+    async fn stops_writing(&mut self, cause: &str) -> Binlog {
         let mut refused = prewrite(self.client.ts().await, 1, 10);
         // The last page of the write-ahead log may have room. The rows of this prewrite do not fit in there.
         let noise = (0..8192_u64).flat_map(|n| n.pow(3).wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes());
@@ -93,11 +93,7 @@ impl Pump {
         self.until("/health", cause).await;
         self.client.write(Bytes::new()).await.expect_err("TiDB's check of the pump passes");
         self.read().await;
-        self.process.kill9();
-        repair(&self.data_dir);
-        let mut pump = self.restart().await;
-        pump.client.send(&rollback(&refused)).await.unwrap();
-        pump.write_and_read().await;
+        refused
     }
 }
 
@@ -125,18 +121,26 @@ async fn a_nearly_full_disk_refuses_prewrites_until_it_has_room() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_disk_without_a_free_byte_stops_writes_but_not_reads() {
+async fn a_disk_without_a_free_byte_stops_writes_until_it_has_room() {
     let disk = SmallDisk::mount(48 * MIB);
     let mut pump = Pump::start(disk.path(), 0, &[]).await;
     pump.write_and_read().await;
-    let last = pump.acknowledged.last().unwrap().0 as u64;
-    disk.fill();
-    let repair = |data_dir: &Path| {
-        // Tools can read the directory before anybody has freed space.
-        assert!(Store::open_read_only(&data_dir.join("binlog")).unwrap().watermark().raw() >= last);
+    for round in 1..=2 {
+        let last = pump.acknowledged.last().unwrap().0 as u64;
+        disk.fill();
+        let refused = pump.stops_writing("No space left on device").await;
+        // Tools can read the directory before anybody has freed space. They go by this machine's clock, which the
+        // embedded oracle is ahead of after a restart.
+        let store = Store::open_read_only(&pump.data_dir.join("binlog")).unwrap();
+        assert!(if round == 1 { store.watermark() } else { store.max_commit_ts() }.raw() >= last);
         disk.free();
-    };
-    pump.stops_writing("No space left on device", repair).await;
+        let is_back = |process: &Process| process.output().matches("pump is online").count() > round;
+        pump.process.wait_for(PATIENCE, "a restart", is_back).unwrap();
+        pump.client = Client::connect(&pump.addr).await;
+        pump.client.send(&rollback(&refused)).await.unwrap();
+        pump.write_and_read().await;
+    }
+    assert!(pump.process.stop(PATIENCE).unwrap().success());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -145,7 +149,12 @@ async fn a_failed_sync_stops_writes_but_not_reads() {
     let mut pump = Pump::start(disk.path(), 0, &disk.env()).await;
     pump.write_and_read().await;
     disk.fail_syncs("");
-    pump.stops_writing("Input/output error", |_| disk.lose_all_unsynced()).await;
+    let refused = pump.stops_writing("Input/output error").await;
+    pump.process.kill9();
+    disk.lose_all_unsynced();
+    let mut pump = pump.restart().await;
+    pump.client.send(&rollback(&refused)).await.unwrap();
+    pump.write_and_read().await;
 }
 
 /// While the disk hangs, TiDB checks whether the pump works again. The check must fail.
