@@ -20,7 +20,16 @@ pub struct Disk {
 
 impl Default for Disk {
     fn default() -> Self {
-        let folder = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
+        Disk::new_in(
+            &Some(PathBuf::from("/dev/shm")).filter(|dir| dir.is_dir()).unwrap_or_else(std::env::temp_dir),
+        )
+    }
+}
+
+impl Disk {
+    /// Makes a disk that keeps its files in a new directory in `parent`.
+    pub fn new_in(parent: &Path) -> Self {
+        let folder = tempfile::Builder::new().prefix("disk-").tempdir_in(parent).unwrap();
         let path = folder.path().canonicalize().unwrap();
         let disk = Disk { root: path.join("disk"), state: State(path.join("state")), _folder: folder };
         fs::create_dir(&disk.root).unwrap();
@@ -28,9 +37,7 @@ impl Default for Disk {
         disk.sync_everything();
         disk
     }
-}
 
-impl Disk {
     /// The directory.
     pub fn path(&self) -> &Path {
         &self.root

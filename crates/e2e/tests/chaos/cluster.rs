@@ -17,9 +17,11 @@ use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 use tokio::runtime::Runtime;
 
+use crate::disks::Disks;
 use crate::journal::Journal;
 use crate::network;
 use crate::node::{End, Node};
+use crate::options::Options;
 use crate::part::{DATABASES, PUMPS, Part};
 use crate::reasons::{LOST_ROWS, OF_TWO_DRAINERS};
 use crate::relay::Relay;
@@ -40,13 +42,14 @@ pub(crate) struct Cluster {
     pub(crate) tidb: Tidb,
     /// Runs the tasks of TiDB.
     pub(crate) runtime: Runtime,
+    pub(crate) disks: Disks,
     pub(crate) nodes: BTreeMap<Part, Mutex<Node>>,
     pub(crate) databases: BTreeMap<Part, Mutex<SqlServer>>,
 }
 
 impl Cluster {
     /// Starts the servers, the pumps and the drainer.
-    pub(crate) fn start(folder: &Path, seed: u64) -> anyhow::Result<Self> {
+    pub(crate) fn start(folder: &Path, options: &Options) -> anyhow::Result<Self> {
         let journal = Journal::create(folder)?;
         network::create()?;
         let relay = Relay::new()?;
@@ -70,9 +73,10 @@ impl Cluster {
         let fake = Arc::new(Mutex::new(fake));
         let pumps = PUMPS.map(|pump| pump.address().to_string());
         let tidb = runtime.block_on(Tidb::connect(Arc::clone(&fake), &url(Part::Pd), &pumps))?;
-        let nodes = nodes(folder, seed)?;
+        let disks = Disks::new(folder, options);
+        let nodes = nodes(folder, &disks, options.seed)?;
         let (pd, pd_clock) = (Mutex::new(pd), AtomicI64::new(0));
-        let cluster = Cluster { journal, relay, fake, pd, pd_clock, tidb, runtime, nodes, databases };
+        let cluster = Cluster { journal, relay, fake, pd, pd_clock, tidb, runtime, disks, nodes, databases };
         for pump in PUMPS {
             cluster.start_node(pump, &mut cluster.nodes[&pump].lock())?;
         }
@@ -142,7 +146,7 @@ fn own_address(part: Part) -> anyhow::Result<SocketAddr> {
     Ok((part.own_ip().context("no node")?, part.address().port()).into())
 }
 
-fn nodes(folder: &Path, seed: u64) -> anyhow::Result<BTreeMap<Part, Mutex<Node>>> {
+fn nodes(folder: &Path, disks: &Disks, seed: u64) -> anyhow::Result<BTreeMap<Part, Mutex<Node>>> {
     let mut rng = SmallRng::seed_from_u64(seed ^ 0x51_7e);
     let (workers, batch) = (rng.random_range(2..=16), [1, 20, 300][rng.random_range(0..3)]);
     let (config, to) = (folder.join("drainer.toml"), Part::Replica.address());
@@ -154,10 +158,12 @@ fn nodes(folder: &Path, seed: u64) -> anyhow::Result<BTreeMap<Part, Mutex<Node>>
             format!("-addr={}", own_address(part)?),
             format!("-advertise-addr={}", part.address()),
             format!("-pd-urls=http://{}", Part::Pd.address()),
-            format!("-data-dir={}", folder.join(part.to_string()).display()),
         ];
+        args.extend(disks.flags(part, folder)?);
         args.extend_from_slice(more);
-        anyhow::Ok((part, Mutex::new(Node::new(part, program, args, folder))))
+        let mut node = Node::new(part, program, args, folder);
+        node.env = disks.env(part);
+        anyhow::Ok((part, Mutex::new(node)))
     };
     let mut nodes = vec![(Part::Reparo, Mutex::new(Node::new(Part::Reparo, "reparo", Vec::new(), folder)))];
     for pump in PUMPS {

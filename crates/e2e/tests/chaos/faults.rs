@@ -9,6 +9,8 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use binlog_testkit::wait_until;
 use parking_lot::MutexGuard;
+use rand::SeedableRng as _;
+use rand::rngs::SmallRng;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::cluster::Cluster;
@@ -102,6 +104,32 @@ pub(crate) fn inject(cluster: &Cluster, fault: &Fault) -> anyhow::Result<()> {
             server.sql("SET GLOBAL read_only = 0")?;
         }
         Kind::SecondDrainer => second_drainer(cluster, fault)?,
+        Kind::PowerFailure | Kind::FailingDisk => {
+            let disk = cluster.disks.simulated.as_ref().context("no simulated disk")?;
+            let mut node = running_node(cluster, fault)?;
+            if kind == Kind::FailingDisk {
+                disk.fail_syncs("");
+            }
+            last();
+            node.kill()?;
+            cluster.relay.close(part);
+            disk.lose_power(&mut SmallRng::seed_from_u64(fault.pause.as_nanos() as u64));
+            cluster.start_node(part, &mut node)?;
+        }
+        Kind::SlowDisk => {
+            let disk = cluster.disks.simulated.as_ref().context("no simulated disk")?;
+            let _node = running_node(cluster, fault)?;
+            disk.hang();
+            last();
+            disk.repair();
+        }
+        Kind::FullDisk => {
+            let disk = cluster.disks.small.as_ref().context("no small disk")?;
+            let _node = running_node(cluster, fault)?;
+            disk.fill();
+            last();
+            disk.free();
+        }
     }
     Ok(())
 }

@@ -9,6 +9,7 @@
 //!   ├─ checks    compares pumps, destination and restores with the source
 //!   ├─ cluster   all parts
 //!   │   ├─ node      a pump, a drainer or reparo; reasons: why it may end
+//!   │   ├─ disks     disks that can fail
 //!   │   └─ network   namespaces and partitions; relay: delays and broken connections
 //!   └─ journal   progress and report
 //! ```
@@ -17,6 +18,7 @@
 
 mod checks;
 mod cluster;
+mod disks;
 mod faults;
 mod journal;
 mod network;

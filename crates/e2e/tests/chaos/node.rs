@@ -17,6 +17,7 @@ pub(crate) struct Node {
     part: Part,
     program: &'static str,
     pub(crate) args: Vec<String>,
+    pub(crate) env: Vec<(String, String)>,
     log: PathBuf,
     /// Where the last run begins in the log.
     log_offset: u64,
@@ -36,6 +37,7 @@ impl Node {
             part,
             program,
             args,
+            env: Vec::new(),
             log: folder.join(format!("{part}.log")),
             log_offset: 0,
             child: None,
@@ -49,7 +51,7 @@ impl Node {
         self.log_offset = log.metadata()?.len();
         self.started_at = Some(Instant::now());
         let mut command = network::enter(self.part);
-        command.arg(program(self.program)).args(&self.args).env("TZ", "UTC");
+        command.arg(program(self.program)).args(&self.args).env("TZ", "UTC").envs(self.env.clone());
         self.child = Some(command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn()?);
         Ok(())
     }

@@ -24,6 +24,8 @@ pub(crate) enum Part {
 use Part::*;
 
 pub(crate) const PUMPS: [Part; 3] = [Pump0, Pump1, Pump2];
+pub(crate) const ON_SMALL_DISK: Part = Pump1;
+pub(crate) const ON_SIMULATED_DISK: Part = Pump2;
 pub(crate) const DATABASES: [Part; 2] = [Replica, Restored];
 /// The parts that have a network namespace of their own.
 pub(crate) const NODES: [Part; 6] = [Pump0, Pump1, Pump2, Drainer, SecondDrainer, Reparo];

@@ -9,7 +9,7 @@ use rand::seq::SliceRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 
 use crate::part::Part::{self, *};
-use crate::part::{DATABASES, PUMPS};
+use crate::part::{DATABASES, ON_SIMULATED_DISK, ON_SMALL_DISK, PUMPS};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub(crate) enum Kind {
@@ -43,6 +43,14 @@ pub(crate) enum Kind {
     ReadOnly,
     /// The drainer loses PD, and a second one starts with its name
     SecondDrainer,
+    /// A pump loses power: what it has not synced is lost, torn or reordered
+    PowerFailure,
+    /// The syncs of a pump fail with EIO; then it loses power
+    FailingDisk,
+    /// The syncs of a pump hang
+    SlowDisk,
+    /// The disk of a pump has no free byte
+    FullDisk,
 }
 
 impl Kind {
@@ -55,9 +63,10 @@ impl Kind {
             Kind::KillPump => 60,
             Kind::KillDrainer => 40,
             Kind::KillReparo | Kind::KillMariadb => 20,
-            Kind::KillPd => 10,
+            Kind::KillPd | Kind::PowerFailure => 10,
             Kind::Partition | Kind::OneWay | Kind::Delay | Kind::Suspend => 8,
             Kind::CrashTidb | Kind::Stop | Kind::Reset => 5,
+            Kind::FailingDisk | Kind::SlowDisk | Kind::FullDisk => 3,
             Kind::ClockJump | Kind::ReadOnly => 2,
             Kind::SecondDrainer => 1,
         }
@@ -72,6 +81,8 @@ impl Kind {
             Kind::KillMariadb => DATABASES.into(),
             Kind::CrashTidb => vec![Tidb],
             Kind::ReadOnly => vec![Replica],
+            Kind::PowerFailure | Kind::FailingDisk | Kind::SlowDisk => vec![ON_SIMULATED_DISK],
+            Kind::FullDisk => vec![ON_SMALL_DISK],
             Kind::Stop => vec![Pump0, Pump1, Pump2, Drainer],
             Kind::Suspend => vec![Pump0, Pump1, Pump2, Drainer, Reparo, Replica, Restored],
             Kind::Partition | Kind::OneWay | Kind::Delay => {
@@ -146,7 +157,9 @@ impl Plan {
         let length = Duration::from_millis(match kind {
             Kind::CrashTidb | Kind::Reset | Kind::ClockJump => 0,
             Kind::SecondDrainer => rng.random_range(14_000..20_000),
-            _ if kind.is_kill() || kind == Kind::Stop => rng.random_range(0..800),
+            _ if kind.is_kill() || matches!(kind, Kind::Stop | Kind::PowerFailure) => {
+                rng.random_range(0..800)
+            }
             // Longer than the leases and the keepalives of the programs.
             _ if rng.random_bool(0.1) => rng.random_range(12_000..25_000),
             _ => rng.random_range(500..6_000),

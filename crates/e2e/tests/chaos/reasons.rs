@@ -6,6 +6,8 @@ const ERROR_REFERENCE: &str = include_str!("../../../../docs/errors.md");
 
 /// `…` stands for any text.
 const OF_ALL: [&str; 2] = ["no PD leader found at …", "etcd at …: … failed"];
+/// The disk is full while a pump starts or stops.
+const OF_PUMP: [&str; 1] = ["No space left on device"];
 const OF_DRAINER: [&str; 2] = ["cannot open the destination", LOST_ROWS];
 /// A drainer may end with this only after SIGTERM. Otherwise it must start again by itself.
 pub(crate) const LOST_ROWS: &str = "the destination may have lost acknowledged rows";
@@ -31,7 +33,7 @@ const CONNECTION_LOST: &str = "error communicating with database";
 
 /// Fails unless docs/errors.md has each reason.
 pub(crate) fn check_documentation() -> anyhow::Result<()> {
-    for reason in [&OF_ALL[..], &OF_DRAINER, &OF_TWO_DRAINERS, &OF_REPARO].concat() {
+    for reason in [&OF_ALL[..], &OF_PUMP, &OF_DRAINER, &OF_TWO_DRAINERS, &OF_REPARO].concat() {
         ensure!(ERROR_REFERENCE.contains(reason), "docs/errors.md lacks {reason:?}");
     }
     Ok(())
@@ -42,7 +44,7 @@ pub(crate) fn find(program: &str, line: &str) -> Option<&'static str> {
     let own = match program {
         "drainer" => [&OF_TWO_DRAINERS[..], &OF_DRAINER].concat(),
         "reparo" => OF_REPARO.into(),
-        _ => Vec::new(),
+        _ => OF_PUMP.into(),
     };
     let matches = |reason: &&str| {
         reason.split('…').try_fold(line, |rest, piece| Some(rest.split_once(piece)?.1)).is_some()

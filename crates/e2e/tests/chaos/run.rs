@@ -42,7 +42,7 @@ pub(crate) fn run(options: Options, folder: &Path) -> anyhow::Result<bool> {
     ensure!(has_kills || options.kills.is_none(), "--kills needs one of the kills in --faults");
     let command = format!("./dev chaos {}", options.flags().join(" "));
     eprintln!("{command}\nStarting the cluster in {}", folder.display());
-    let cluster = Cluster::start(folder, options.seed)?;
+    let cluster = Cluster::start(folder, &options)?;
     let source = Mutex::new(Source::through(cluster.tidb.clone(), options.seed));
     let (is_writing, restored, restores) = Default::default();
     // Never dropped: the servers would delete their directories, and threads may hang after a failure.
