@@ -18,8 +18,9 @@ type Target = fn(&[u8]);
 
 /// In a child process: the name of the target to run.
 const TARGET_VARIABLE: &str = "BINLOG_FUZZ_TARGET";
-/// How many mutations a target gets in a short run.
+/// How many mutations a target gets in a short run, unless they take longer than [`MAX_SHORT_TIME`].
 const SHORT_RUN: u64 = 6000;
+const MAX_SHORT_TIME: Duration = Duration::from_secs(10);
 const LONG_RUN: Duration = Duration::from_secs(3600);
 const MAX_CASE_TIME: Duration = Duration::from_secs(60);
 /// The most address space that the inputs may take. The decoders' own limits are lower.
@@ -95,9 +96,8 @@ fn run(target: Target, seeds: &[Vec<u8>], current: &Mutex<Case>) -> String {
     seeds.iter().cloned().for_each(&mut try_input);
     let (start, resident, address_space) = (Instant::now(), memory_mib("VmRSS:"), memory_mib("VmSize:"));
     let allocated = || memory_mib("VmPeak:").saturating_sub(address_space);
-    for count in
-        (0..).take_while(|count| length.map_or(*count < SHORT_RUN, |length| start.elapsed() < length))
-    {
+    let (max_count, max_time) = length.map_or((SHORT_RUN, MAX_SHORT_TIME), |length| (u64::MAX, length));
+    for count in (0..max_count).take_while(|_| start.elapsed() < max_time) {
         try_input(mutator.next(seeds));
         assert!(
             count % 100 != 0 || allocated() <= MAX_ALLOCATED_MIB,

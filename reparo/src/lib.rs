@@ -33,6 +33,8 @@ mod error;
 mod flag_values;
 mod flags;
 mod flashback;
+#[cfg(test)]
+mod fuzz;
 mod interval;
 mod kept_versions;
 mod live;

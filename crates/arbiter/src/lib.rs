@@ -17,6 +17,8 @@ mod bookmark;
 mod config;
 mod error;
 mod flags;
+#[cfg(test)]
+mod fuzz;
 mod lock;
 mod metrics;
 mod process;
