@@ -125,7 +125,9 @@ fn translate_sources(settings: &mut Table) -> Result<(), Error> {
 /// Translates `-into`. `mysql://USER@HOST:PORT` overrides the user, host and port in `[dest-db]`. The password and
 /// certificates in `[dest-db]` still apply.
 fn translate_database(settings: &mut Table, database: &str) -> Result<(), Error> {
-    if let Some(file) = database.strip_prefix("sqlite:").filter(|file| !file.is_empty()) {
+    // With its slashes, `sqlite://a.db` would name a file in the root directory.
+    let file = database.strip_prefix("sqlite://").or_else(|| database.strip_prefix("sqlite:"));
+    if let Some(file) = file.filter(|file| !file.is_empty()) {
         settings.insert("dest-type".to_owned(), "sqlite".into());
         settings.insert("dest-path".to_owned(), file.into());
         return Ok(());
@@ -232,6 +234,12 @@ mod tests {
             (sqlite["dest-type"].as_str(), sqlite["dest-path"].as_str()),
             (Some("sqlite"), Some("a.db"))
         );
+        for path in ["a.db", "/tmp/a.db"] {
+            assert_eq!(
+                translated(&format!("into = 'sqlite://{path}'")).unwrap()["dest-path"].as_str(),
+                Some(path)
+            );
+        }
         let password = translated("into = 'mysql://me:secret@db'").unwrap_err();
         assert!(password.contains("Reparo_DEST_DB_PASSWORD") && !password.contains("secret"), "{password}");
         assert!(translated("into = 'mysql://db/shop'").unwrap_err().contains("-rename"));
