@@ -37,7 +37,10 @@ impl Db {
             open(files, settings, options).map_err(db_error("open its files for reading", dir))
         };
         let db = match open(&options) {
-            Err(error) if error.to_string().contains(".sst") => {
+            // If RocksDB cannot parse a sorted file, it may only say that the MANIFEST "may be corrupted".
+            Err(error)
+                if [".sst", "may be corrupted"].iter().any(|text| error.to_string().contains(text)) =>
+            {
                 options.set_paranoid_checks(false);
                 open(&options)
             }
