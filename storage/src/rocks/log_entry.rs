@@ -32,7 +32,14 @@ impl<'a> Entry<'a> {
     }
 
     pub(super) fn is_intact(&self) -> bool {
-        self.covered().is_some_and(|covered| crc32c::crc32c(covered) == self.checksum)
+        self.has_known_type()
+            && self.covered().is_some_and(|covered| crc32c::crc32c(covered) == self.checksum)
+    }
+
+    /// Whether the type is one that a store has ever written. RocksDB never returns from some others.
+    pub(super) fn has_known_type(&self) -> bool {
+        // None yet, the four kinds of fragments, and the name of a compression.
+        matches!(self.rest.first(), Some(0..=4 | 9))
     }
 
     /// Whether the entry would be intact if it were shorter.

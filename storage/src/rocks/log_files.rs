@@ -106,7 +106,7 @@ impl Damage {
             let end = block.len().min((sector + 1) * SECTOR_BYTES);
             block[at.max(sector * SECTOR_BYTES)..end].iter().all(|byte| *byte == 0)
         };
-        Some(if entry.end > BLOCK_BYTES || entry.has_wrong_length() {
+        Some(if entry.end > BLOCK_BYTES || !entry.has_known_type() || entry.has_wrong_length() {
             Damage::Changed
         } else if entry.end > block.len() {
             Damage::EndsEarly

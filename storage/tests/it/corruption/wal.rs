@@ -52,6 +52,21 @@ fn a_sector_of_zeros_is_cut_off_only_if_it_was_never_synced() {
     assert!(matches!(refused, Err(Error::CorruptWal { .. })), "{refused:?}");
 }
 
+/// RocksDB would read this entry for ever.
+#[test]
+fn an_incomplete_entry_of_an_unknown_type_is_damage() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = filled(dir.path());
+    let image = crash_image(dir.path());
+    let log = newest(image.path(), "log");
+    std::fs::write(
+        &log,
+        [&std::fs::read(&log).unwrap(), &b"\x01\x02\x03\x04\x00\x05\x06abcdefgh"[..]].concat(),
+    )
+    .unwrap();
+    assert_eq!(readable_range(image.path(), &store), range(10, 49));
+}
+
 fn sizes(dir: &Path) -> BTreeMap<PathBuf, u64> {
     let paths = dir.read_dir().unwrap().map(|entry| entry.unwrap().path());
     paths.map(|path| (path.clone(), path.metadata().unwrap().len())).collect()
