@@ -33,7 +33,6 @@ pub(super) const SYNC_MARK: &[u8] = b"synced";
 pub(super) fn find_flaws(dir: &Path) -> Result<Vec<Flaw>, Error> {
     let mut flaws = Vec::new();
     let manifest = current_manifest(dir, &mut flaws)?;
-    // The MANIFEST has no marks. RocksDB syncs it after each entry or small group of entries, so any later entry counts.
     check_files(manifest.as_slice(), &[], &mut flaws)?;
     if let Some(lost) = flaws.iter().find(|flaw| flaw.loses_writes()) {
         return Err(lost.to_error(dir));
@@ -133,11 +132,17 @@ fn first_damage(path: &Path, len: u64, flaws: &mut Vec<Flaw>) -> Result<Option<(
 }
 
 /// Whether a write whose sync has returned ends within these offsets.
+///
+/// The MANIFEST has no `mark`. RocksDB syncs it after each change, and a flush has two entries. So there, any entry counts
+/// that is not the last one.
 fn has_synced_write(path: &Path, offsets: Range<u64>, mark: &[u8]) -> Result<bool, Error> {
     let found = find_in_blocks(path, offsets.end, |start, block| {
         let first = usize::try_from((offsets.start + 1).saturating_sub(start)).ok()?;
         (first..block.len()).find(|at| {
-            block[..*at].ends_with(mark) && Entry::at(block, *at).is_some_and(|entry| entry.is_intact())
+            let counts = |entry: Entry<'_>| {
+                entry.is_intact() && (!mark.is_empty() || start + (entry.end as u64) < offsets.end)
+            };
+            block[..*at].ends_with(mark) && Entry::at(block, *at).is_some_and(counts)
         })
     })?;
     Ok(found.is_some())

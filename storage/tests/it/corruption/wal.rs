@@ -8,6 +8,7 @@ use binlog_testdisk::flip_bit;
 use binlog_types::{CommitTs, Range};
 
 use super::{commits, corrupt_file, entry_offsets, filled, newest, store_with};
+use crate::fixture;
 use crate::support::*;
 
 #[test]
@@ -65,6 +66,25 @@ fn an_incomplete_entry_of_an_unknown_type_is_damage() {
     )
     .unwrap();
     assert_eq!(readable_range(image.path(), &store), range(10, 49));
+}
+
+/// A flush writes two entries with one sync. A power failure may lose a sector of the first, and keep the second.
+#[test]
+fn a_hole_in_the_last_change_of_the_manifest_is_a_torn_end() {
+    let dir = quick_dir();
+    fixture::copy(&fixture::fixtures().join("format-3"), dir.path());
+    let manifest = dir.path().join(std::fs::read_to_string(dir.path().join("CURRENT")).unwrap().trim());
+    let (mut bytes, offsets) = (std::fs::read(&manifest).unwrap(), entry_offsets(&manifest));
+    let last_entry = bytes[offsets[offsets.len() - 1]..].to_vec();
+    bytes.resize((bytes.len() + 8).next_multiple_of(512), 0);
+    bytes.extend(&last_entry);
+    std::fs::write(&manifest, [&bytes[..], &last_entry].concat()).unwrap();
+    assert!(
+        matches!(Store::open(dir.path(), options()), Err(Error::Corrupt { .. })),
+        "a later change follows"
+    );
+    std::fs::write(&manifest, bytes).unwrap();
+    fixture::check(&open(dir.path()), "cut off");
 }
 
 fn sizes(dir: &Path) -> BTreeMap<PathBuf, u64> {
