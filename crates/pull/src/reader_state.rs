@@ -15,7 +15,7 @@ pub struct LastSeenStore {
     pub uuid: StoreUuid,
     /// A number that rises each time the store is opened.
     pub incarnation: u64,
-    /// The highest watermark that the client has seen: the store was complete up to there.
+    /// The last watermark that the client has seen in this incarnation: the store was complete up to there.
     pub watermark: CommitTs,
 }
 

@@ -184,7 +184,6 @@ impl PumpClient {
         let (uuid, watermark) = (StoreUuid(uuid), CommitTs::new(reply.watermark));
         let mut last_seen = self.last_seen.lock();
         last_seen.cluster = ClusterId(reply.cluster_id);
-        let mut highest_watermark = watermark;
         if let Some(previous) = last_seen.store {
             if previous.uuid != uuid {
                 return Err(wrong_store(format!("its store is {uuid}, not {} as before", previous.uuid)));
@@ -203,10 +202,9 @@ impl PumpClient {
                 // A restart may lower the watermark (the last complete position), because an idle store does not save each advance.
                 tracing::info!(pump = %self.name, %watermark, before = %previous.watermark, "the pump restarted with a lower watermark, which is normal if it was idle before");
             }
-            highest_watermark = highest_watermark.max(previous.watermark);
         }
         let incarnation = reply.incarnation;
-        last_seen.store = Some(LastSeenStore { uuid, incarnation, watermark: highest_watermark });
+        last_seen.store = Some(LastSeenStore { uuid, incarnation, watermark });
         Ok(())
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_pull::{Error, LastSeenStore, MergedStream, ReaderState, RecordBatch, StreamOptions};
+use binlog_pull::{Error, LastSeenStore, MergedStream, PumpClient, ReaderState, RecordBatch, StreamOptions};
 use binlog_testkit::FakePump;
 use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, StoreUuid};
 use parking_lot::Mutex;
@@ -270,6 +270,18 @@ async fn an_older_opening_of_the_store_is_a_typed_stop() {
     a.state.lock().incarnation = 4;
     let _a = a.up().await;
     assert!(matches!(stop(&mut stream).await, Error::WrongStore { .. }));
+}
+
+#[tokio::test]
+async fn a_restarted_pump_may_stay_below_its_earlier_watermark() {
+    let a = FakePump::start("a").await;
+    a.set_watermark(10);
+    let client = PumpClient::connect(&a.host()).await.unwrap();
+    client.hello().await.unwrap();
+    let seen = client.last_seen_store().unwrap();
+    client.set_last_seen_store(LastSeenStore { incarnation: 0, watermark: CommitTs::new(20), ..seen });
+    client.hello().await.unwrap();
+    client.hello().await.unwrap();
 }
 
 #[tokio::test]
