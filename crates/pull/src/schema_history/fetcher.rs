@@ -10,6 +10,7 @@ use binlog_types::{ClusterId, JobId, SchemaVersion};
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use tokio::time::{Instant, timeout, timeout_at};
+use tonic::Status;
 
 use crate::{ConnectOptions, Error, Member, PumpClient, SchemaStart};
 
@@ -208,7 +209,12 @@ impl SchemaFetcher {
             self.clients.remove(&host);
         }
         if answers.is_empty() {
-            return Err(match first_error {
+            let silence = |member: &Member| Error::Rpc {
+                pump: member.id.clone(),
+                host: member.host.clone(),
+                status: Box::new(Status::deadline_exceeded("no answer to a request for the schema history")),
+            };
+            return Err(match first_error.or_else(|| self.members.first().map(silence)) {
                 // An unreachable pump may be one of ours, and serve the history later. Wait for it only if there is no other source.
                 Some(error)
                     if original_pumps == 0

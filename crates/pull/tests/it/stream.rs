@@ -3,9 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_pull::{Error, LastSeenStore, MergedStream, PumpClient, ReaderState, RecordBatch, StreamOptions};
+use binlog_pull::{
+    Error, LastSeenStore, Member, MergedStream, PumpClient, ReaderState, RecordBatch, SchemaFetcher,
+    StreamOptions,
+};
 use binlog_testkit::FakePump;
-use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, StoreUuid};
+use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, SchemaVersion, StoreUuid};
 use parking_lot::Mutex;
 use tokio::time::timeout;
 
@@ -282,6 +285,15 @@ async fn a_restarted_pump_may_stay_below_its_earlier_watermark() {
     client.set_last_seen_store(LastSeenStore { incarnation: 0, watermark: CommitTs::new(20), ..seen });
     client.hello().await.unwrap();
     client.hello().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_silent_pump_is_asked_again_for_the_schema() {
+    let (a, silent) = (FakePump::start("a").await, std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+    let member = Member { host: silent.local_addr().unwrap().to_string(), ..member(&a) };
+    let mut fetcher = SchemaFetcher::new(options(0, None).cluster, vec![member]);
+    let error = fetcher.versions(SchemaVersion(-1), SchemaVersion(1), Duration::ZERO).await.unwrap_err();
+    assert!(error.is_retryable(), "{error}");
 }
 
 #[tokio::test]
