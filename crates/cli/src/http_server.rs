@@ -57,6 +57,8 @@ pub async fn serve_http(
         let serving = serve_connection(stream, handshake.clone(), router.clone(), stop.clone());
         oldest_first.push_back(tasks.spawn(serving));
     }
+    // The port may be needed again before the last connection has ended.
+    drop(listener);
     while tasks.join_next().await.is_some() {}
 }
 
