@@ -53,7 +53,12 @@ pub async fn run(config: Config, shutdown: impl Future<Output = ()>) -> Result<(
         }
         let reopening_since = Instant::now();
         drainer = loop {
-            match Drainer::start(config.clone()).await {
+            // The start may wait minutes for the destination. The drainer has applied nothing yet.
+            let started = tokio::select! {
+                () = &mut shutdown => return Ok(()),
+                started = Drainer::start(config.clone()) => started,
+            };
+            match started {
                 Err(error) if may_pass(&error) && reopening_since.elapsed() < REOPEN_TIMEOUT => {
                     tracing::warn!(%error, "cannot start again yet; trying again");
                     tokio::select! {

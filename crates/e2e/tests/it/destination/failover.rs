@@ -108,3 +108,18 @@ async fn a_destination_that_lost_its_checkpoint_stops_the_drainer() {
     drainer.kill9();
     setup.assert_replicated(&mut setup.start_drainer(&server, "", &["-initial-commit-ts=0"]), &server);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_signal_stops_a_drainer_that_waits_for_a_read_only_replica() {
+    let (mut setup, mut server) = (Setup::start().await, start_server());
+    let rights = "SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, ALTER, INDEX";
+    server.sql(&format!("CREATE USER app@'127.0.0.1'; GRANT {rights} ON *.* TO app@'127.0.0.1'")).unwrap();
+    let mut drainer = setup.start_drainer(&server, "user = \"app\"", &[]);
+    setup.put_in_both(1..10, "old").await;
+    setup.assert_replicated(&mut drainer, &server);
+    shell(&server, "echo 'SET GLOBAL server_id = 2, GLOBAL read_only = 1;' >> init.sql");
+    server.restart().unwrap();
+    setup.put_in_both(5..20, "new").await;
+    drainer.wait_for_output("--read-only option", LIMIT).unwrap();
+    assert!(drainer.stop(LIMIT).unwrap().success());
+}
