@@ -5,7 +5,7 @@ use anyhow::ensure;
 const ERROR_REFERENCE: &str = include_str!("../../../../docs/errors.md");
 
 /// `…` stands for any text.
-const OF_ALL: [&str; 2] = ["no PD leader found at …", "etcd at …: … failed"];
+const OF_ALL: [&str; 3] = ["no PD leader found at …", "Tso at … failed", "etcd at …: … failed"];
 /// The disk is full while a pump starts or stops.
 const OF_PUMP: [&str; 1] = ["No space left on device"];
 const OF_DRAINER: [&str; 2] = ["cannot open the destination", LOST_ROWS];

@@ -74,6 +74,9 @@ impl Run {
         let mut plan = Plan::new(options.seed, options.kinds(), options.rate);
         let (mut rounds, mut kills) = (0, 0);
         let has_all_kills = |kills| options.kills.is_some_and(|wanted| kills >= wanted);
+        // Only later restores have `-continue`. Without it, one that is killed just after its end would run again.
+        self.is_writing.store(true, SeqCst);
+        checks::wait_for(cluster, Part::Reparo, 1, || self.restored.load(SeqCst))?;
         loop {
             self.is_writing.store(true, SeqCst);
             let (begun, mut lasting) = (Instant::now(), Vec::new());
