@@ -145,8 +145,8 @@ pub(crate) fn try_scan(store: &Store, after: u64, through: u64) -> Result<Vec<Fr
         assert_eq!(pair[1].sequence, if pair[0].last { 0 } else { pair[0].sequence + 1 });
     }
     for record in all.chunk_by(|a, _| !a.last) {
-        let length = record.iter().map(|piece| piece.payload.len() as u64).sum();
-        assert_eq!(scan.payload_len(&record[0]), Ok(length));
+        let length: u64 = record.iter().map(|piece| piece.payload.len() as u64).sum();
+        assert_eq!(scan.payload_len(&record[0])?, length);
     }
     Ok(all)
 }
