@@ -120,7 +120,10 @@ fn string_len(body: &[u8]) -> Result<(usize, usize), CodecError> {
 
 fn body_len(type_code: u8, rest: &[u8]) -> Result<usize, CodecError> {
     match type_code {
-        OBJECT | ARRAY => u32_at(rest, 4),
+        OBJECT | ARRAY => match u32_at(rest, 4)? {
+            ..HEADER => Err(invalid("an object or array is shorter than its header")),
+            len => Ok(len),
+        },
         LITERAL => Ok(1),
         INT | UINT | DOUBLE | DATE | DATETIME | TIMESTAMP => Ok(8),
         DURATION => Ok(12),
@@ -324,6 +327,12 @@ mod tests {
             let json = JsonBinary { type_code, body: body.into() };
             assert_eq!(json.text().unwrap(), text);
         }
+    }
+
+    #[test]
+    fn an_object_cannot_be_shorter_than_its_header() {
+        let bytes = Bytes::from_static(&[OBJECT, 0, 0, 0, 0, 0, 0, 0, 0]);
+        assert!(JsonBinary::decode(&mut Reader::new(bytes)).is_err());
     }
 
     #[test]
