@@ -224,7 +224,7 @@ fn type_text(
         tp::ENUM => with_values("ENUM"),
         tp::SET => with_values("SET"),
         tp::VARCHAR | tp::VAR_STRING if fit.becomes_text => {
-            let text = match (is_binary, ty.flen * if is_binary { 1 } else { 4 } > 65_535) {
+            let text = match (is_binary, ty.flen > 65_535 / if is_binary { 1 } else { 4 }) {
                 (true, false) => "BLOB",
                 (true, true) => "MEDIUMBLOB",
                 (false, false) => "TEXT",

@@ -81,9 +81,11 @@ fn keeps_charset(table: &Table, column: &Column) -> bool {
 
 /// Returns the maximum length of a value: in characters for texts, otherwise in bytes.
 fn value_length(column: &Column, prefix: Option<u32>) -> u64 {
+    // No real column is longer. So sums of lengths cannot overflow.
+    let declared = column.ty.flen.clamp(0, u32::MAX.into()).unsigned_abs();
     match column.ty.tp {
-        _ if column.ty.is_string() => prefix.map_or(column.ty.flen, i64::from).max(0).unsigned_abs(),
-        tp::NEW_DECIMAL => column.ty.flen.max(10).unsigned_abs() / 2 + 2,
+        _ if column.ty.is_string() => prefix.map_or(declared, u64::from),
+        tp::NEW_DECIMAL => declared.max(10) / 2 + 2,
         _ => 8,
     }
 }

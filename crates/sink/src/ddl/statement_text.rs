@@ -191,7 +191,7 @@ fn is_time_zone_offset(seconds: i64) -> bool {
 /// Converts `2020-01-31 08:30:00` to seconds since a fixed day. Ignores fractions of a second.
 fn parse_seconds(text: &str) -> Option<i64> {
     let (date, time) = text.trim().split_once([' ', 'T']).unwrap_or((text.trim(), "0:0:0"));
-    let number = |text: Option<&str>| text.and_then(|t| t.parse::<i64>().ok());
+    let number = |text: Option<&str>| text.and_then(|t| t.parse::<u16>().ok()).map(i64::from);
     let mut date = date.splitn(3, '-');
     let (year, month, day) = (number(date.next())?, number(date.next())?, number(date.next())?);
     let mut time = time.split('.').next()?.splitn(3, ':');
