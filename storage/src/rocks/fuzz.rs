@@ -1,4 +1,7 @@
-//! The fuzz targets for RocksDB's own files.
+//! The fuzz target for the write-ahead log, the MANIFEST and CURRENT.
+//!
+//! It leaves the sorted files alone, because of a known crash: RocksDB parses their properties before it verifies the
+//! checksum, and may read outside of its buffer. See the limits in docs/guarantees.md.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -39,10 +42,14 @@ fn files() -> &'static [(PathBuf, Vec<u8>)] {
     })
 }
 
+fn log_files() -> Vec<&'static (PathBuf, Vec<u8>)> {
+    files().iter().filter(|(name, _)| name.extension().is_none_or(|extension| extension != "sst")).collect()
+}
+
 /// The first byte says which file the others replace.
 fn store_files(data: &[u8]) {
-    let Some((number, bytes)) = data.split_first() else { return };
-    let (replaced, _) = &files()[usize::from(*number) % files().len()];
+    let (Some((number, bytes)), log_files) = (data.split_first(), log_files()) else { return };
+    let (replaced, _) = log_files[usize::from(*number) % log_files.len()];
     drive::with_file(&replaced.to_string_lossy(), bytes, |dir: &Path| {
         files()
             .iter()
@@ -53,8 +60,8 @@ fn store_files(data: &[u8]) {
 }
 
 #[test]
-fn no_file_makes_a_reader_of_the_store_panic() {
+fn no_log_file_makes_a_reader_of_the_store_panic() {
     let seeds: Vec<_> =
-        (0..).zip(files()).map(|(number, (_, bytes))| [&[number][..], bytes].concat()).collect();
+        (0..).zip(log_files()).map(|(number, (_, bytes))| [&[number][..], bytes].concat()).collect();
     drive::drive(&[("store_files", store_files)], &seeds);
 }
