@@ -98,7 +98,7 @@ impl Db {
         let Ok(logs) = log_files::write_ahead_logs(&self.dir) else { return false };
         let logged: u64 = logs.iter().filter_map(|log| log.metadata().ok()).map(|log| log.len()).sum();
         // Each prewrite is written twice more: as itself, and as a record. A disk may also lack inodes.
-        free_bytes >= 2 * logged && tempfile::tempfile_in(&self.dir).is_ok()
+        free_bytes > 2 * logged && tempfile::tempfile_in(&self.dir).is_ok()
     }
 
     fn family(&self, cf: Cf) -> &ColumnFamily {
@@ -235,5 +235,18 @@ impl Batch<'_> {
 
     pub(crate) fn bytes(&self) -> usize {
         self.inner.size_in_bytes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The write-ahead log is also empty just after a flush.
+    #[test]
+    fn an_empty_write_ahead_log_does_not_make_a_full_disk_enough() {
+        let dir = tempfile::tempdir().unwrap();
+        let db = Db::open(dir.path(), &DbSettings::small()).unwrap();
+        assert!(!db.has_room_to_recover(0) && db.has_room_to_recover(1));
     }
 }
