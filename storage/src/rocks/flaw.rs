@@ -1,4 +1,4 @@
-//! A flaw in a write-ahead log, the MANIFEST or CURRENT, and how to mend it: in place for a pump, in a copy for a reader.
+//! A flaw in a file of the database, and how to mend it: in place for a pump, in a copy for a reader.
 
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
@@ -26,6 +26,8 @@ pub(super) enum FlawKind {
     FlippedBit(usize),
     /// An entry that may have been durable is lost. So the rest of the file and these later files are of no use.
     LostEntry { later_files: Vec<PathBuf> },
+    /// The end of a sorted file has more damage than one bit. RocksDB must not open the file, so a reader gets an empty one.
+    DamagedTrailer,
 }
 
 impl fmt::Display for Flaw {
@@ -35,6 +37,7 @@ impl fmt::Display for Flaw {
             FlawKind::TornEnd => write!(f, "a power failure has interrupted the write at {place}"),
             FlawKind::FlippedBit(bit) => write!(f, "bit {bit} of the byte at {place} has flipped"),
             FlawKind::LostEntry { .. } => write!(f, "the entry at {place} is damaged"),
+            FlawKind::DamagedTrailer => write!(f, "the end of {} is damaged", self.path.display()),
         }
     }
 }
@@ -45,7 +48,11 @@ impl Flaw {
     }
 
     pub(super) fn loses_writes(&self) -> bool {
-        matches!(self.kind, FlawKind::LostEntry { .. })
+        matches!(self.kind, FlawKind::LostEntry { .. } | FlawKind::DamagedTrailer)
+    }
+
+    pub(super) fn makes_file_unsafe(&self) -> bool {
+        self.kind == FlawKind::DamagedTrailer
     }
 
     pub(super) fn to_error(&self, dir: &Path) -> Error {
@@ -108,7 +115,9 @@ pub(super) fn mend_in_copy(dir: &Path, flaws: &[Flaw]) -> Result<TempDir, Error>
         let entry = entry.map_err(file_error(dir))?;
         let (from, to) = (entry.path(), copy.path().join(entry.file_name()));
         let mut own_flaws = flaws.iter().filter(|flaw| flaw.path == from).peekable();
-        if own_flaws.peek().is_some() {
+        if own_flaws.peek().is_some_and(|flaw| flaw.makes_file_unsafe()) {
+            File::create(&to).map_err(file_error(&to))?;
+        } else if own_flaws.peek().is_some() {
             // `fs::copy` would also copy the permissions, and the file may be read-only.
             let copied = File::open(&from).and_then(|mut from| io::copy(&mut from, &mut File::create(&to)?));
             copied

@@ -1,16 +1,13 @@
-//! The fuzz target for the write-ahead log, the MANIFEST and CURRENT.
-//!
-//! It leaves the sorted files alone, because of a known crash: RocksDB parses their properties before it verifies the
-//! checksum, and may read outside of its buffer. See the limits in docs/guarantees.md.
+//! The fuzz targets for the files of a store, and for exported files.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-use binlog_types::{ClusterId, CommitTs, NodeId, SchemaVersion, StartTs, SystemClock};
+use binlog_types::{ClusterId, CommitTs, NodeId, Range, SchemaVersion, StartTs, SystemClock};
 
 use crate::format::fuzz::drive;
-use crate::{Commit, Options, Prewrite, Store, Write};
+use crate::{Commit, ImportedRecords, Options, Origin, Prewrite, Store, Write};
 
 /// The names and the bytes of the files of a running store: some records are flushed, and some are not.
 fn files() -> &'static [(PathBuf, Vec<u8>)] {
@@ -42,14 +39,10 @@ fn files() -> &'static [(PathBuf, Vec<u8>)] {
     })
 }
 
-fn log_files() -> Vec<&'static (PathBuf, Vec<u8>)> {
-    files().iter().filter(|(name, _)| name.extension().is_none_or(|extension| extension != "sst")).collect()
-}
-
 /// The first byte says which file the others replace.
 fn store_files(data: &[u8]) {
-    let (Some((number, bytes)), log_files) = (data.split_first(), log_files()) else { return };
-    let (replaced, _) = log_files[usize::from(*number) % log_files.len()];
+    let Some((number, bytes)) = data.split_first() else { return };
+    let (replaced, _) = &files()[usize::from(*number) % files().len()];
     drive::with_file(&replaced.to_string_lossy(), bytes, |dir: &Path| {
         files()
             .iter()
@@ -60,8 +53,40 @@ fn store_files(data: &[u8]) {
 }
 
 #[test]
-fn no_log_file_makes_a_reader_of_the_store_panic() {
+fn no_file_makes_a_reader_of_the_store_panic() {
     let seeds: Vec<_> =
-        (0..).zip(log_files()).map(|(number, (_, bytes))| [&[number][..], bytes].concat()).collect();
+        (0..).zip(files()).map(|(number, (_, bytes))| [&[number][..], bytes].concat()).collect();
     drive::drive(&[("store_files", store_files)], &seeds);
+}
+
+struct Export {
+    origin: Origin,
+    range: Range,
+    bytes: Vec<u8>,
+}
+
+fn export() -> &'static Export {
+    static EXPORT: OnceLock<Export> = OnceLock::new();
+    EXPORT.get_or_init(|| {
+        let dir = tempfile::tempdir().unwrap();
+        files().iter().for_each(|(name, bytes)| fs::write(dir.path().join(name), bytes).unwrap());
+        let (store, path) = (Store::open_read_only(dir.path()).unwrap(), dir.path().join("segment"));
+        let all = Range { after: CommitTs::ZERO, through: store.watermark() };
+        let range = store.export(all, usize::MAX, &path).unwrap().unwrap();
+        Export { origin: store.origin(), range, bytes: fs::read(path).unwrap() }
+    })
+}
+
+fn exported_file(data: &[u8]) {
+    let Export { origin, range, .. } = export();
+    drive::with_file("segment", data, |parent| {
+        let dir = tempfile::tempdir_in(parent).unwrap();
+        let records = ImportedRecords::open(dir, &parent.join("segment"), origin.clone(), *range);
+        let _ = records.and_then(|records| records.scan(*range)?.next_batch(1 << 20));
+    });
+}
+
+#[test]
+fn no_exported_file_makes_a_reader_panic() {
+    drive::drive(&[("exported_file", exported_file)], std::slice::from_ref(&export().bytes));
 }

@@ -187,7 +187,7 @@ pub(super) fn write_ahead_logs(dir: &Path) -> Result<Vec<PathBuf>, Error> {
 }
 
 /// Lists files in the order of their numbers.
-fn list(dir: &Path, is_wanted: impl Fn(&str) -> bool) -> Result<Vec<PathBuf>, Error> {
+pub(super) fn list(dir: &Path, is_wanted: impl Fn(&str) -> bool) -> Result<Vec<PathBuf>, Error> {
     let mut paths = Vec::new();
     for entry in fs::read_dir(dir).map_err(file_error(dir))? {
         let entry = entry.map_err(file_error(dir))?;

@@ -11,6 +11,7 @@ mod metrics;
 mod read_only;
 mod settings;
 mod sorted_file;
+mod trailer;
 
 use std::path::{Path, PathBuf};
 
@@ -20,6 +21,7 @@ use tempfile::TempDir;
 use crate::Error;
 pub(crate) use cursor::{Cursor, OwnedEntry, ReadPattern};
 use error::db_error;
+use flaw::Flaw;
 pub(crate) use read_only::DamageReport;
 pub(crate) use settings::DbSettings;
 pub(crate) use sorted_file::write_sorted_file;
@@ -86,7 +88,16 @@ impl std::fmt::Debug for Db {
 impl Db {
     /// Opens the database in `dir`. Creates it if there is none.
     pub(crate) fn open(dir: &Path, settings: &DbSettings) -> Result<Self, Error> {
-        flaw::mend_in_place(dir, &log_files::find_flaws(dir)?)?;
+        let mut flaws = find_flaws(dir)?;
+        if flaws.iter().any(Flaw::makes_file_unsafe) {
+            // A power failure can leave such a file before it is part of the database. RocksDB deletes it without reading it.
+            let (db, _) = Db::open_read_only(dir, settings)?;
+            let files = db.db.live_files().map_err(db_error("list its files", dir))?;
+            let is_live =
+                |path: &Path| files.iter().any(|file| path.ends_with(file.name.trim_start_matches('/')));
+            flaws.retain(|flaw| !flaw.makes_file_unsafe() || is_live(&flaw.path));
+        }
+        flaw::mend_in_place(dir, &flaws)?;
         let options = settings.db_options();
         let families = Cf::ALL.map(|cf| (cf.name(), settings.family_options(cf)));
         let db = DB::open_cf_with_opts(&options, dir, families).map_err(db_error("open its files", dir))?;
@@ -173,12 +184,13 @@ impl Db {
     /// keys, too.
     pub(crate) fn delete_files_through(&self, cf: Cf, last_key: &[u8]) -> Result<(), Error> {
         let family = self.family(cf);
+        // List the files first. Otherwise both steps would miss a file that leaves level 0 between them.
+        let files = self.db.live_files().map_err(db_error("list its files", &self.dir))?;
         self.db
             .delete_file_in_range_cf(family, &[][..], last_key)
             .map_err(db_error("delete old files", &self.dir))?;
         // `delete_file_in_range_cf` skips level-0 files, which can linger for a long time. So compact each
         // expired one individually. The compaction filter drops all its keys, so RocksDB writes no new file.
-        let files = self.db.live_files().map_err(db_error("list its files", &self.dir))?;
         let level_0_files = files.into_iter().filter(|f| f.level == 0 && f.column_family_name == cf.name());
         for (start, end) in level_0_files.filter_map(|file| file.start_key.zip(file.end_key)) {
             if end.as_slice() <= last_key {
@@ -208,6 +220,15 @@ impl Db {
         });
         file.map(|file| file.name)
     }
+}
+
+/// Returns the flaws of a database that RocksDB would miss, or would not survive.
+fn find_flaws(dir: &Path) -> Result<Vec<Flaw>, Error> {
+    let mut flaws = log_files::find_flaws(dir)?;
+    for path in log_files::list(dir, |name| name.ends_with(".sst"))? {
+        flaws.extend(trailer::find_flaw(&path));
+    }
+    Ok(flaws)
 }
 
 /// Changes that RocksDB applies atomically.

@@ -6,7 +6,7 @@ use rocksdb::{DB, Options};
 
 use super::error::db_error;
 use super::flaw::{self, FlawKind};
-use super::{Cf, Db, DbSettings, ReadPattern, log_files};
+use super::{Cf, Db, DbSettings, ReadPattern, find_flaws};
 use crate::Error;
 
 /// What [`Db::open_read_only`] has found.
@@ -27,7 +27,7 @@ impl Db {
         if !dir.join("CURRENT").is_file() {
             return Err(Error::NotAStore { dir: dir.to_owned() });
         }
-        let flaws = log_files::find_flaws(dir)?;
+        let flaws = find_flaws(dir)?;
         let mended_copy = (!flaws.is_empty()).then(|| flaw::mend_in_copy(dir, &flaws)).transpose()?;
         let files = mended_copy.as_ref().map_or(dir, |copy| copy.path());
         let mut options = settings.db_options();
@@ -52,6 +52,8 @@ impl Db {
         for flaw in flaws {
             match &flaw.kind {
                 FlawKind::TornEnd => {}
+                // The reads that need the file report it.
+                FlawKind::DamagedTrailer => {}
                 FlawKind::FlippedBit(_) => report.harmless.push(flaw.to_string()),
                 FlawKind::LostEntry { later_files } => {
                     report.lost_writes = Some(flaw.to_string());

@@ -99,15 +99,6 @@ impl DbSettings {
                 options.set_hard_pending_compaction_bytes_limit(0);
                 // For RocksDB, 0 and very large numbers mean "never".
                 options.set_periodic_compaction_seconds(self.rewrite_after.as_secs().clamp(1, u64::MAX >> 8));
-                let safe_point = Arc::clone(&self.safe_point);
-                options.set_compaction_filter("binlog-safe-point", move |_level, key, _value| {
-                    match LogKey::commit_ts_of(key) {
-                        Some(ts) if ts.raw() <= safe_point.load(Ordering::Acquire) => {
-                            CompactionDecision::Remove
-                        }
-                        _ => CompactionDecision::Keep,
-                    }
-                });
                 table.set_block_size(32 << 10);
                 table.set_block_cache(&Cache::new_lru_cache(self.block_cache_bytes));
             }
@@ -117,6 +108,21 @@ impl DbSettings {
             }
         }
         options.set_block_based_table_factory(&table);
+        if cf == Cf::Log {
+            // With the first key of each block in the index, RocksDB reads only the blocks of a range. Otherwise it reads the
+            // first block of each later file of level 0, and damage there would hide all earlier records.
+            options = options
+                .get_options_from_string("block_based_table_factory={index_type=kBinarySearchWithFirstKey}")
+                .expect("RocksDB has this option");
+            // This must come last: the copy above would not keep the filter alive.
+            let safe_point = Arc::clone(&self.safe_point);
+            options.set_compaction_filter("binlog-safe-point", move |_level, key, _value| {
+                match LogKey::commit_ts_of(key) {
+                    Some(ts) if ts.raw() <= safe_point.load(Ordering::Acquire) => CompactionDecision::Remove,
+                    _ => CompactionDecision::Keep,
+                }
+            });
+        }
         options
     }
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use rocksdb::{IngestExternalFileOptions, SstFileWriter};
 
 use super::error::db_error;
-use super::{Cf, Db, DbSettings};
+use super::{Cf, Db, DbSettings, trailer};
 use crate::Error;
 
 /// Appends an entry. Its key must be above all earlier ones.
@@ -28,6 +28,10 @@ pub(crate) fn write_sorted_file<T>(
 impl Db {
     /// Moves a file of [`write_sorted_file`] into the column family `log`.
     pub(crate) fn ingest(&self, path: &Path) -> Result<(), Error> {
+        if trailer::find_flaw(path).is_some() {
+            let problem = "a checksum does not match".to_owned();
+            return Err(Error::Corrupt { position: "the end of the file".to_owned(), problem });
+        }
         let mut options = IngestExternalFileOptions::default();
         options.set_move_files(true);
         self.db

@@ -143,44 +143,12 @@ fn a_reader_needs_only_one_copy_of_meta() {
     for family in ["meta", "default"] {
         let file =
             db.live_files().unwrap().into_iter().find(|file| file.column_family_name == family).unwrap();
-        // In the entries, and in the footer.
-        for bit in [20, 8 * file.size as u64 - 1] {
+        // In the entries, in the properties, and in the footer.
+        for bit in [20, 8 * (file.size as u64 - 500), 8 * file.size as u64 - 2] {
             let dir = copy_of(&original);
-            flip_bit(&dir.path().join(file.name.trim_start_matches('/')), bit);
+            let path = dir.path().join(file.name.trim_start_matches('/'));
+            [bit, bit + 1].into_iter().for_each(|bit| flip_bit(&path, bit));
             assert_eq!(outcome(Store::open_read_only(dir.path()), &intact, family), "corrected");
         }
     }
-}
-
-#[test]
-fn a_file_of_records_that_cannot_be_opened_hides_no_other_file() {
-    let dir = quick_dir();
-    for first in [10, 110, 210] {
-        super::store_with(dir.path(), (first..first + 90).step_by(10)).close().unwrap();
-    }
-    let mut names = Vec::new();
-    super::edit(dir.path(), |db| {
-        // As the store does in the background, this moves the files out of level 0.
-        let log = db.cf_handle("log").unwrap();
-        for first in [10, 110, 210] {
-            let key = |commit| super::fragment_key(0, commit, 0);
-            db.compact_range_cf(log, Some(key(first)), Some(key(first + 90)));
-        }
-        let mut files = db.live_files().unwrap();
-        files.retain(|file| file.column_family_name == "log");
-        files.sort_by(|a, b| a.start_key.cmp(&b.start_key));
-        names.extend(files.into_iter().map(|file| file.name));
-    });
-    assert_eq!(names.len(), 3);
-    let middle = dir.path().join(names[1].trim_start_matches('/'));
-    flip_bit(&middle, bits(&middle) - 1);
-    let store = Store::open_read_only(dir.path()).unwrap();
-    let corrupt = store.verify().unwrap().corrupt_ranges;
-    assert_eq!(
-        corrupt.iter().map(|corrupt| corrupt.range).collect::<Vec<_>>(),
-        [range(90, 210)],
-        "{corrupt:?}"
-    );
-    assert_eq!(rows_of(&try_scan(&store, 0, 90).unwrap()).len(), 8);
-    assert_eq!(rows_of(&try_scan(&store, 210, 300).unwrap()).len(), 9);
 }

@@ -5,6 +5,7 @@ mod commit_markers;
 mod flipped_bits;
 mod later_format;
 mod records;
+mod sorted_files;
 mod verify;
 mod wal;
 

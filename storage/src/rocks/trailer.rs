@@ -1,0 +1,137 @@
+//! Checks the end of a sorted file before RocksDB opens the file.
+//!
+//! A sorted file ends with three parts: its properties, a block that says where these are, and a footer. Each has a checksum.
+//! But RocksDB parses the properties before it verifies theirs. If they are damaged, it may read outside of its buffer.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+
+use twox_hash::XxHash3_64;
+
+use super::flaw::{Flaw, FlawKind};
+
+/// The three parts take about 1.2 KiB.
+const MAX_BYTES: u64 = 8 << 10;
+/// The footer: the kind of checksum (1 byte), a constant (4), the checksum (4), a salt for all checksums of the file (4),
+/// the size of the block before it (4), padding (24), the version of the format (4), and [`MAGIC`] (8).
+const FOOTER_BYTES: usize = 53;
+const MAGIC: u64 = 0x88e2_41b7_85f4_cff7;
+/// After each block: its kind of compression (1 byte), and its checksum (4).
+const BLOCK_SUFFIX_BYTES: usize = 5;
+/// The offset and the size of the properties follow this key.
+const PROPERTIES_KEY: &[u8] = b"rocksdb.properties";
+
+/// Returns the flaw of the sorted file at `path`.
+///
+/// A file has none if it cannot be read, or does not end with [`MAGIC`]. A running pump may be writing or deleting it.
+/// Otherwise RocksDB reports the error, and only to the reads that need this file.
+pub(super) fn find_flaw(path: &Path) -> Option<Flaw> {
+    let mut trailer = Trailer::read(path).ok()?;
+    if !trailer.is_finished() || trailer.verify().is_some() {
+        return None;
+    }
+    Some(match trailer.flipped_bit() {
+        Some(bit) => Flaw::flipped_bit(path, bit),
+        None => Flaw { path: path.to_owned(), offset: 0, kind: FlawKind::DamagedTrailer },
+    })
+}
+
+/// The last bytes of a file.
+struct Trailer {
+    offset: u64,
+    bytes: Vec<u8>,
+}
+
+impl Trailer {
+    fn read(path: &Path) -> io::Result<Self> {
+        let file = File::open(path)?;
+        let len = file.metadata()?.len();
+        let offset = len.saturating_sub(MAX_BYTES);
+        let mut bytes = vec![0; (len - offset) as usize];
+        file.read_exact_at(&mut bytes, offset)?;
+        Ok(Trailer { offset, bytes })
+    }
+
+    /// Whether the file ends with [`MAGIC`], even with a flipped bit.
+    fn is_finished(&self) -> bool {
+        self.bytes.last_chunk().is_some_and(|magic| (u64::from_le_bytes(*magic) ^ MAGIC).count_ones() <= 1)
+    }
+
+    /// `None`: a checksum does not match.
+    fn verify(&self) -> Option<()> {
+        let footer_at = self.bytes.len().checked_sub(FOOTER_BYTES)?;
+        let mut footer = *self.bytes.last_chunk::<FOOTER_BYTES>()?;
+        let (stored, salt, size) = (u32_at(&footer, 5)?, u32_at(&footer, 9)?, u32_at(&footer, 13)? as usize);
+        footer[5..9].fill(0);
+        (self.checksum(&footer, footer_at, salt)? == stored).then_some(())?;
+
+        let places = self.block(footer_at.checked_sub(size.checked_add(BLOCK_SUFFIX_BYTES)?)?, size, salt)?;
+        let key_at = places.windows(PROPERTIES_KEY.len()).position(|key| key == PROPERTIES_KEY)?;
+        let (offset, rest) = varint(&places[key_at + PROPERTIES_KEY.len()..])?;
+        let (size, _) = varint(rest)?;
+        self.block(offset.checked_sub(self.offset)?.try_into().ok()?, size.try_into().ok()?, salt).map(drop)
+    }
+
+    /// The content of a block. `None`: its checksum does not match.
+    fn block(&self, at: usize, size: usize, salt: u32) -> Option<&[u8]> {
+        let covered = self.bytes.get(at..)?.get(..=size)?;
+        (self.checksum(covered, at, salt)? == u32_at(&self.bytes, at + covered.len())?)
+            .then(|| &covered[..size])
+    }
+
+    /// RocksDB's checksum `kXXH3`, as in the formats since 6. It also depends on the place in the file.
+    fn checksum(&self, covered: &[u8], at: usize, salt: u32) -> Option<u32> {
+        let (last, others) = covered.split_last()?;
+        let hash = (XxHash3_64::oneshot(others) as u32) ^ u32::from(*last).wrapping_mul(0x6b90_83d9);
+        let offset = self.offset + at as u64;
+        Some(hash.wrapping_add(salt ^ (offset as u32).wrapping_add((offset >> 32) as u32)))
+    }
+
+    /// The number in the file of the one bit that keeps the checksums from matching.
+    fn flipped_bit(&mut self) -> Option<u64> {
+        let bit = (0..8 * self.bytes.len()).rev().find(|bit| {
+            self.bytes[bit / 8] ^= 1 << (bit % 8);
+            let is_intact = self.verify().is_some();
+            self.bytes[bit / 8] ^= 1 << (bit % 8);
+            is_intact
+        })?;
+        Some(8 * self.offset + bit as u64)
+    }
+}
+
+fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {
+    bytes.get(at..)?.first_chunk().copied().map(u32::from_le_bytes)
+}
+
+/// A number with seven bits in each byte, and the bytes after it.
+fn varint(bytes: &[u8]) -> Option<(u64, &[u8])> {
+    let (number, rest) = bytes.split_at(1 + bytes.iter().take(9).position(|byte| *byte < 0x80)?);
+    Some((number.iter().rev().fold(0, |value, byte| value << 7 | u64::from(byte & 0x7f)), rest))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{DbSettings, write_sorted_file};
+    use super::*;
+
+    #[test]
+    fn any_single_bit_of_the_three_parts_is_found_and_two_bits_are_not() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("file");
+        let value: Vec<u8> = (0..2 * MAX_BYTES).map(|_| rand::random()).collect();
+        write_sorted_file(&path, &DbSettings::small(), |put| put(b"key", &value)).unwrap();
+        let mut trailer = Trailer::read(&path).unwrap();
+        assert!(trailer.offset > 0 && trailer.is_finished() && trailer.verify().is_some());
+        let end = 8 * trailer.bytes.len();
+        for bit in (end - 8 * 900..end).rev().step_by(37) {
+            trailer.bytes[bit / 8] ^= 1 << (bit % 8);
+            assert!(trailer.is_finished() && trailer.verify().is_none(), "bit {bit}");
+            assert_eq!(trailer.flipped_bit(), Some(8 * trailer.offset + bit as u64));
+            trailer.bytes[bit / 8] ^= 1 << (bit % 8);
+        }
+        trailer.bytes[end / 8 - 500] ^= 3;
+        assert_eq!(trailer.flipped_bit(), None);
+    }
+}
