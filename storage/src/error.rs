@@ -14,7 +14,7 @@ pub enum Error {
     Closed,
     /// A durable write has failed. The store refuses all writes until it is opened again.
     #[error(
-        "the store refuses writes, because a durable write failed: {reason}. Remove the cause, then restart the pump"
+        "the store refuses writes, because a durable write failed: {reason}. Remove the cause. Unless that was a full disk, also restart the pump"
     )]
     Poisoned {
         /// The first failure.
