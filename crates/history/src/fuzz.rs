@@ -1,9 +1,11 @@
-//! The fuzz target for manifests and the names of objects.
+//! The fuzz targets for manifests, the names of objects, and the schema history.
 
 #[path = "../../../fuzz/drive.rs"]
 mod drive;
 
+use binlog_proto::store::{SchemaObject, SchemaResponse};
 use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, Ts};
+use prost::Message as _;
 
 use crate::catalog::{Catalog, Listed};
 use crate::manifest::{FORMAT, Manifest, SchemaFile};
@@ -44,4 +46,15 @@ fn no_manifest_makes_a_reader_panic() {
     };
     let name = Name::of_range(Kind::Manifest, real.range).to_string();
     drive::drive(&[("manifest", manifest)], &[serde_json::to_vec(&real).unwrap(), name.into_bytes()]);
+}
+
+fn schema_history(data: &[u8]) {
+    let _ = crate::schema::decode(data);
+}
+
+#[test]
+fn no_schema_history_makes_a_reader_panic() {
+    let object = |id| SchemaObject { kind: 1, id, schema_version: id, ..SchemaObject::default() };
+    let real = SchemaResponse { objects: (1..4).map(object).collect(), ..SchemaResponse::default() };
+    drive::drive(&[("schema_history", schema_history)], &[real.encode_to_vec()]);
 }

@@ -50,9 +50,11 @@ pub(crate) fn download(bucket: &Bucket, file: &SchemaFile) -> Result<Vec<SchemaE
     if read.is_err() || sha256(&bytes) != file.sha256 {
         return Err(Error::unusable(bucket, &file.name, "its checksum does not match"));
     }
-    let response =
-        SchemaResponse::decode(&bytes[..]).map_err(|error| Error::unusable(bucket, &file.name, error))?;
-    let entries = response.objects.into_iter().map(|object| SchemaEntry {
+    decode(&bytes).map_err(|error| Error::unusable(bucket, &file.name, error))
+}
+
+pub(crate) fn decode(bytes: &[u8]) -> Result<Vec<SchemaEntry>, prost::DecodeError> {
+    let entries = SchemaResponse::decode(bytes)?.objects.into_iter().map(|object| SchemaEntry {
         kind: object.kind as u8,
         id: object.id,
         schema_version: SchemaVersion(object.schema_version),
