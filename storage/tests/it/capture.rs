@@ -135,7 +135,10 @@ fn a_crash_at_any_step_loses_nothing_that_is_not_captured_again() {
             let image: Arc<Mutex<Option<(TempDir, Reader)>>> = Arc::default();
             let shared_reader = Arc::new(Mutex::new(reader.clone()));
             let often = matches!(point, FailPoint::BeforeLogWrite | FailPoint::AfterLogWrite);
-            let (pass, passes) = (random.random_range(0..if often { 40 } else { 4 }), AtomicU64::new(0));
+            let end = if often { 40 } else { 4 };
+            // At least one crash must come after a complete flush.
+            let first = if round == 3 && highest_start <= START { end * 3 / 4 } else { 0 };
+            let (pass, passes) = (random.random_range(first..end), AtomicU64::new(0));
             let mut hooked = unsynced();
             hooked.tuning.failpoints = FailPoints::new({
                 let (dir, image, reader) =

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader, Write as _};
 use std::process::{Command, Stdio};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 
 use binlog_storage::{Store, Write};
 use binlog_types::CommitTs;
@@ -17,6 +17,9 @@ const DIR: &str = "BINLOG_STORAGE_CRASH_DIR";
 const BASE: &str = "BINLOG_STORAGE_CRASH_BASE";
 const SEED: &str = "BINLOG_STORAGE_CRASH_SEED";
 
+/// The prewrites that get no outcome from their thread. Other threads may roll back only these.
+static ABANDONED: Mutex<BTreeSet<u64>> = Mutex::new(BTreeSet::new());
+
 /// The process that is killed. Does nothing unless the other test has started it.
 #[test]
 fn child() {
@@ -28,12 +31,12 @@ fn child() {
     std::thread::scope(|threads| {
         for thread in 0..4 {
             let (store, tso) = (&store, Arc::clone(&tso));
-            threads.spawn(move || write_for_ever(store, &tso, seed * 4 + thread));
+            threads.spawn(move || write_for_ever(store, &tso, base, seed * 4 + thread));
         }
     });
 }
 
-fn write_for_ever(store: &Store, tso: &AtomicU64, seed: u64) {
+fn write_for_ever(store: &Store, tso: &AtomicU64, base: u64, seed: u64) {
     let mut random = StdRng::seed_from_u64(seed);
     let next = || tso.fetch_add(1, Ordering::SeqCst) + 1;
     // Each line is one write to the pipe, so that a kill never leaves half a line before a later one.
@@ -48,8 +51,9 @@ fn write_for_ever(store: &Store, tso: &AtomicU64, seed: u64) {
                 say(format!("\nR {start}\n"));
             }
             // As if the client had died.
-            1 => {}
+            1 => _ = ABANDONED.lock().unwrap().insert(start),
             2 => {
+                ABANDONED.lock().unwrap().insert(start);
                 let oldest = store.watermark().raw().saturating_sub(random.random_range(0..2000));
                 store.gc(CommitTs::new(oldest)).unwrap();
             }
@@ -63,9 +67,11 @@ fn write_for_ever(store: &Store, tso: &AtomicU64, seed: u64) {
         // Resolve old prewrites as a pump does, so that the watermark moves.
         if random.random_range(0..10) == 0 {
             for old in store.unresolved(1) {
-                if old.start_ts.raw() + 100 < tso.load(Ordering::SeqCst) {
+                // The last process has abandoned all of its prewrites.
+                let start = old.start_ts.raw();
+                let is_abandoned = start <= base || ABANDONED.lock().unwrap().contains(&start);
+                if is_abandoned && start + 100 < tso.load(Ordering::SeqCst) {
                     say(format!("\nX {}\n", old.start_ts));
-                    // The thread that wrote the prewrite may just have committed it.
                     let _ = store.write(Write::Rollback(old.start_ts));
                 }
             }

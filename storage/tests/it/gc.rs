@@ -64,12 +64,13 @@ fn gc_drops_whole_files_before_they_are_rewritten() {
     // One timestamp a microsecond.
     let now = || 10 + started.elapsed().as_micros() as u64;
     let mut next = GC_INTERVAL;
-    let mut written = 0;
+    let (mut written, mut starts) = (0, Vec::new());
     while started.elapsed() < 3 * RETENTION {
         let mut payload = vec![0; 4 << 10];
         random.fill_bytes(&mut payload);
         written += payload.len() as u64;
         let start = now();
+        starts.push(start);
         store.write(prewrite_of(start, payload.into())).unwrap();
         store.write(commit(start, now().max(start + 1))).unwrap();
         if started.elapsed() >= next {
@@ -81,7 +82,13 @@ fn gc_drops_whole_files_before_they_are_rewritten() {
     let rewritten = metric(&store, "rocksdb_compact_write_bytes");
     assert!(rewritten < written / 20, "{rewritten} of {written} were written again");
     let left = store.expired_file_bytes(CommitTs::MAX).unwrap();
-    assert!(left < written * 2 / 3, "{left} of {written} are left");
+    let safe_point = store.safe_point().raw();
+    let needed = (4 << 10) * starts.iter().filter(|start| **start > safe_point).count() as u64;
+    // One file also has older records, and each file has its properties.
+    assert!(
+        needed < written && left < needed + (256 << 10),
+        "{left} of {written} are left, {needed} are needed"
+    );
 }
 
 #[test]

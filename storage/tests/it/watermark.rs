@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use binlog_storage::{Error, ErrorKind, Store};
 use binlog_types::CommitTs;
@@ -69,12 +70,18 @@ fn an_idle_store_does_not_grow() {
         // This changes nothing, but wakes the writer.
         store.write(rollback(1)).unwrap();
         if ts % 100 == 0 {
-            largest = size().max(largest);
+            let bytes = size();
+            // All watermarks together take 900 KB.
+            assert!(bytes < 300 << 10, "{bytes} bytes after {ts} watermarks");
+            largest = bytes.max(largest);
+            // This loop is much faster than an oracle, and a flush may wait for those of other tests.
+            if bytes > 100 << 10 {
+                std::thread::sleep(Duration::from_secs(1));
+            }
         }
     }
     println!("{largest} bytes at most");
-    // All watermarks together take 900 KB.
-    assert!(store.watermark().raw() > 19_000 && largest < 300 << 10, "{largest} bytes");
+    assert!(store.watermark().raw() > 19_000);
     assert_eq!(metric(&store, "rocksdb_unplanned_flushes"), 0);
 }
 
