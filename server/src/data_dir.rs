@@ -173,7 +173,8 @@ mod tests {
         let held = DataDir::lock(dir.path()).unwrap();
         assert!(matches!(index.try_lock(), Err(TryLockError::WouldBlock)), "the original could start");
         drop(held);
-        index.try_lock().unwrap();
+        // The child process of another test has the file open until it has started.
+        assert!(binlog_testkit::wait_until(std::time::Duration::from_secs(20), || index.try_lock().is_ok()));
     }
 
     #[test]

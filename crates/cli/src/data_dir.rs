@@ -8,7 +8,14 @@ use std::path::{Path, PathBuf};
 /// An exclusive lock on a data directory. Released on drop, or when the process exits.
 #[derive(Debug)]
 pub struct DirLock {
-    _file: File,
+    file: File,
+}
+
+impl Drop for DirLock {
+    fn drop(&mut self) {
+        // Closing the file is not enough: a child process that is just starting has it open, too.
+        let _ = self.file.unlock();
+    }
 }
 
 /// Why a directory cannot be locked.
@@ -42,7 +49,7 @@ impl DirLock {
         options.create(true).truncate(false).write(true).mode(0o600);
         let file = options.open(&path).map_err(file_error("open", &path))?;
         match file.try_lock() {
-            Ok(()) => Ok(DirLock { _file: file }),
+            Ok(()) => Ok(DirLock { file }),
             Err(TryLockError::WouldBlock) => Err(DirLockError::InUse(dir.to_owned())),
             Err(TryLockError::Error(cause)) => Err(file_error("lock", &path)(cause)),
         }
@@ -53,7 +60,14 @@ impl DirLock {
 /// directory.
 #[derive(Debug)]
 pub struct ReadLock {
-    _file: Option<File>,
+    file: Option<File>,
+}
+
+impl Drop for ReadLock {
+    fn drop(&mut self) {
+        // See `DirLock`.
+        let _ = self.file.as_ref().map(File::unlock);
+    }
 }
 
 impl ReadLock {
@@ -67,13 +81,13 @@ impl ReadLock {
         for dir in [Some(dir), parent].into_iter().flatten() {
             let Ok(file) = File::open(dir.join(".lock")) else { continue };
             match file.try_lock_shared() {
-                Ok(()) => return Ok(ReadLock { _file: Some(file) }),
+                Ok(()) => return Ok(ReadLock { file: Some(file) }),
                 Err(TryLockError::WouldBlock) => return Err(DirLockError::InUse(dir.to_owned())),
                 // The file system does not support locks, so no pump can hold one.
                 Err(TryLockError::Error(_)) => {}
             }
         }
-        Ok(ReadLock { _file: None })
+        Ok(ReadLock { file: None })
     }
 }
 

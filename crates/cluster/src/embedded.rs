@@ -55,7 +55,14 @@ pub struct OracleLock {
     path: PathBuf,
     file: OracleFile,
     /// Keeps the file locked.
-    _lock: File,
+    lock: File,
+}
+
+impl Drop for OracleLock {
+    fn drop(&mut self) {
+        // Closing the file is not enough: a child process that is just starting has it open, too.
+        let _ = self.lock.unlock();
+    }
 }
 
 impl OracleLock {
@@ -147,7 +154,7 @@ impl EmbeddedCluster {
         let ceiling = files::read_json::<OracleFile>(&path)?.map_or(0, |file| file.ceiling);
         let file = OracleFile { node_id: node.clone(), host: host.to_owned(), ceiling };
         files::write_json(&path, &file)?;
-        Ok(Some(OracleLock { path, file, _lock: lock_file }))
+        Ok(Some(OracleLock { path, file, lock: lock_file }))
     }
 
     /// The address of the pump that runs the oracle, as `host:port`. None: no pump has run it yet.

@@ -59,7 +59,16 @@ pub struct NameLease {
 enum Handle {
     Etcd(i64),
     /// Locked as long as the file is open.
-    File(#[expect(dead_code, reason = "held for its lock")] File),
+    File(File),
+}
+
+impl Drop for Handle {
+    fn drop(&mut self) {
+        // Closing the file is not enough: a child process that is just starting has it open, too.
+        if let Handle::File(file) = self {
+            let _ = file.unlock();
+        }
+    }
 }
 
 impl Registry {
