@@ -16,13 +16,20 @@ use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 
 use crate::sqlite;
-use crate::support::{output_of, start_pumps};
+use crate::support::{is_restored, last_restore, output_of, start_pumps};
 
 const PARTS: usize = 5;
 const MAX_KILLS: usize = 4;
 
 /// Restores up to `stop`, and resumes after each kill. Each run has another limit for its memory.
-fn restore_with_kills(cluster: &Path, into: &str, stop: u64, continues: bool, rng: &mut SmallRng) {
+async fn restore_with_kills(
+    cluster: &Path,
+    into: &str,
+    stop: u64,
+    continues: bool,
+    is_complete: &impl AsyncFn() -> bool,
+    rng: &mut SmallRng,
+) {
     let mut args = vec![format!("-stop={stop}"), format!("-into={into}")];
     args.extend(continues.then(|| "-continue".to_owned()));
     args.extend(rng.random_bool(0.25).then(|| "-replay".to_owned()));
@@ -44,11 +51,19 @@ fn restore_with_kills(cluster: &Path, into: &str, stop: u64, continues: bool, rn
         }
         child.kill().unwrap();
         child.wait().unwrap();
+        // Without `-continue`, a restore that was killed just after its end would run again.
+        if !continues && is_complete().await {
+            return;
+        }
     }
     output_of(command(rng).output().unwrap()).unwrap();
 }
 
-async fn check_restores(into: &str, contents: impl AsyncFn() -> DatabaseContents) {
+async fn check_restores(
+    into: &str,
+    is_complete: impl AsyncFn() -> bool,
+    contents: impl AsyncFn() -> DatabaseContents,
+) {
     let seed = std::env::var("BINLOG_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or_else(rand::random);
     println!("to repeat: BINLOG_SEED={seed}");
     let mut rng = SmallRng::seed_from_u64(seed);
@@ -60,11 +75,11 @@ async fn check_restores(into: &str, contents: impl AsyncFn() -> DatabaseContents
         for _ in 0..rng.random_range(1..80) {
             source.step().await.unwrap();
         }
-        restore_with_kills(&cluster, into, source.last_commit(), part > 0, &mut rng);
+        restore_with_kills(&cluster, into, source.last_commit(), part > 0, &is_complete, &mut rng).await;
         assert_same(&source.contents(), &contents().await, &Comparison::exact());
     }
     // A kill can come after the end of the work.
-    restore_with_kills(&cluster, into, source.last_commit(), true, &mut rng);
+    restore_with_kills(&cluster, into, source.last_commit(), true, &is_complete, &mut rng).await;
     assert_same(&source.contents(), &contents().await, &Comparison::exact());
 }
 
@@ -72,14 +87,16 @@ async fn check_restores(into: &str, contents: impl AsyncFn() -> DatabaseContents
 async fn killed_restores_into_mariadb_end_with_the_rows_of_the_source() {
     let server = Mariadb::start().unwrap();
     let into = format!("mysql://root@127.0.0.1:{}", server.port());
-    check_restores(&into, async || server.dump_all().unwrap()).await;
+    let is_complete = async || last_restore(&server, "finished") == "1";
+    check_restores(&into, is_complete, async || server.dump_all().unwrap()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn killed_restores_into_a_file_end_with_the_rows_of_the_source() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("restored.db");
-    check_restores(&format!("sqlite:{}", file.display()), async || sqlite::contents(&file).await).await;
+    let into = format!("sqlite:{}", file.display());
+    check_restores(&into, async || is_restored(&file).await, async || sqlite::contents(&file).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -8,7 +8,7 @@ use binlog_testkit::{Comparison, Mariadb, Replayer, SqlServer, assert_same, fixt
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 
-use crate::support::{Reparo, clear, dump, last_commit_ts, schemas};
+use crate::support::{Reparo, clear, dump, last_commit_ts, last_restore, schemas};
 
 const LIMIT: Duration = Duration::from_secs(120);
 
@@ -30,7 +30,7 @@ fn kill_during_progress(child: &mut Child, server: &SqlServer, rng: &mut SmallRn
 
 /// Whether the last restore is complete.
 fn finished(server: &SqlServer) -> bool {
-    server.sql("SELECT finished FROM tidb_binlog_reparo.restore").is_ok_and(|text| text.trim() == "1")
+    last_restore(server, "finished") == "1"
 }
 
 /// Kills a restore several times and resumes it. Meanwhile, another restore must be refused.

@@ -8,7 +8,7 @@ use binlog_e2e::{System, program};
 use binlog_testkit::{Replayer, assert_same, fixtures};
 
 use crate::sqlite;
-use crate::support::{last_commit_ts, output_of};
+use crate::support::{is_restored, last_commit_ts, output_of};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_restore_into_a_file_resumes() {
@@ -34,14 +34,14 @@ async fn a_killed_restore_into_a_file_resumes() {
     for pause in [150, 350, 700] {
         let mut child = command().stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         std::thread::sleep(Duration::from_millis(pause));
+        child.kill().unwrap();
+        child.wait().unwrap();
         // Do not run the command again after it has finished: it would start a new restore, and insert the
         // rows of keyless tables again.
-        if child.try_wait().unwrap().is_some() {
+        if is_restored(&file).await {
             ended = true;
             break;
         }
-        child.kill().unwrap();
-        child.wait().unwrap();
         cut_off += 1;
     }
     println!("killed {cut_off} times");

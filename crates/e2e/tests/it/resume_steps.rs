@@ -10,7 +10,7 @@ use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use crate::sqlite;
-use crate::support::{Reparo, clear, dump, last_commit_ts, output_of, schemas};
+use crate::support::{Reparo, clear, dump, is_restored, last_commit_ts, last_restore, output_of, schemas};
 
 fn seeded() -> SmallRng {
     let seed =
@@ -19,18 +19,12 @@ fn seeded() -> SmallRng {
     SmallRng::seed_from_u64(seed)
 }
 
-/// Kills a command after `pause`. Returns whether it had finished successfully. If not, it may still have
-/// completed its work.
-fn killed_after(mut command: Command, pause: Duration) -> bool {
+/// Kills a command after `pause`. It may have completed its work by then.
+fn killed_after(mut command: Command, pause: Duration) {
     let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     std::thread::sleep(pause);
     let _ = child.kill();
-    child.wait().unwrap().success()
-}
-
-/// The last restore, as the destination stores it. Starts with 1 if it is complete.
-fn last_restore(server: &SqlServer) -> String {
-    server.sql("SELECT finished, after_ts, through_ts FROM tidb_binlog_reparo.restore").unwrap_or_default()
+    child.wait().unwrap();
 }
 
 /// The DDL before which a step stopped; `None` if the restore is complete.
@@ -47,10 +41,10 @@ fn steps(server: &SqlServer, reparo: &Reparo, source: &str, kills: usize, rng: &
     let mut args: &[&str] = &first;
     let mut stops = Vec::new();
     loop {
-        let before = last_restore(server);
+        let before = last_restore(server, "finished, after_ts, through_ts");
         for _ in 0..kills {
             killed_after(reparo.command(None, args), Duration::from_millis(rng.random_range(5..90)));
-            let now = last_restore(server);
+            let now = last_restore(server, "finished, after_ts, through_ts");
             if now != before && now.starts_with('1') {
                 // The step finished before it was killed, but its output is lost. So its last DDL is unknown,
                 // and it may have been the last step.
@@ -116,8 +110,7 @@ fn a_killed_continue_resumes() {
 
     let go_on = [&base[..], &["-continue"]].concat();
     let finished = || {
-        let text =
-            server.sql("SELECT finished, after_ts FROM tidb_binlog_reparo.restore").unwrap_or_default();
+        let text = last_restore(&server, "finished, after_ts");
         text.split_whitespace().map(str::to_owned).collect::<Vec<_>>() == ["1".to_owned(), first.to_string()]
     };
     let mut cut = 0;
@@ -151,14 +144,17 @@ async fn check_killed_restores(system: &System, file: &Path, rng: &mut SmallRng)
     };
     let mut cut = 0;
     for _ in 0..6 {
-        if killed_after(restore(), Duration::from_millis(rng.random_range(50..700))) {
+        killed_after(restore(), Duration::from_millis(rng.random_range(50..700)));
+        if is_restored(file).await {
             break;
         }
         cut += 1;
     }
     println!("cut off {cut} time(s)");
-    let (_, output) = output_of(restore().output().unwrap()).unwrap();
-    assert!(output.contains("no gaps"), "{output}");
+    if !is_restored(file).await {
+        let (_, output) = output_of(restore().output().unwrap()).unwrap();
+        assert!(output.contains("no gaps"), "{output}");
+    }
     let expected = fixtures::contents("txn", "end").unwrap();
     assert_same(&expected, &sqlite::contents(file).await, &sqlite::comparison());
 }

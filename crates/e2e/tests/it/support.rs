@@ -149,3 +149,21 @@ pub(crate) fn output_of(output: Output) -> Result<(String, String), String> {
     let (out, err) = (text(output.stdout), text(output.stderr));
     if output.status.success() { Ok((out, err)) } else { Err(format!("{}\n{out}{err}", output.status)) }
 }
+
+/// These columns of the last restore into `server`; empty if there was none. Waits for the last statement of a killed restore.
+pub(crate) fn last_restore(server: &SqlServer, columns: &str) -> String {
+    let sql =
+        format!("DO GET_LOCK('tidb_binlog_reparo', 60); SELECT {columns} FROM tidb_binlog_reparo.restore");
+    server.sql(&sql).unwrap_or_default().trim().to_owned()
+}
+
+/// Whether the last restore into a SQLite file is complete. A kill can come after the end of the work.
+pub(crate) async fn is_restored(file: &Path) -> bool {
+    let Ok(mut connection) = SqliteConnection::connect(&format!("sqlite://{}", file.display())).await else {
+        return false;
+    };
+    let sql = "SELECT 1 FROM \"tidb_binlog_reparo.restore\" WHERE finished = 1";
+    let row = sqlx::raw_sql(sql).fetch_one(&mut connection).await;
+    connection.close().await.unwrap();
+    row.is_ok()
+}
