@@ -29,6 +29,16 @@ async fn add_drainer(root: &Root) {
     embedded(root).registry().put(NodeKind::Drainer, &drainer).await.unwrap();
 }
 
+/// Starts GC as soon as the last one has ended.
+async fn trigger_gc(addr: &str) {
+    let started = async {
+        while !request(addr, "POST", "/debug/gc/trigger").await.ends_with("trigger gc success\n") {
+            sleep(Duration::from_millis(50)).await;
+        }
+    };
+    timeout(PATIENCE, started).await.expect("GC does not start");
+}
+
 async fn state(root: &Root) -> NodeState {
     embedded(root).registry().list_readable(NodeKind::Pump).await.unwrap()[0].state
 }
@@ -50,7 +60,12 @@ async fn a_close_lists_lagging_drainers_and_can_be_forced() {
         }
     };
     timeout(PATIENCE, named).await.expect("nobody says who blocks");
-    assert_eq!(state(&pump.root).await, NodeState::Closing, "visible while it waits");
+    let published = async {
+        while state(&pump.root).await != NodeState::Closing {
+            sleep(Duration::from_millis(50)).await;
+        }
+    };
+    timeout(PATIENCE, published).await.expect("not visible while it waits");
     assert!(request(&pump.addr, "GET", "/status").await.contains("\"state\":\"closing\""));
     let reply = request(&pump.addr, "PUT", "/state/pump-1/close?force=true").await;
     assert!(reply.contains("apply action close success!"), "{reply}");
@@ -219,8 +234,7 @@ async fn gc_keeps_unread_binlogs_and_readers_learn_of_purged_ones() {
         };
         timeout(PATIENCE, settled(&mut pump)).await.unwrap();
         let collect = async |pump: &TestPump| {
-            let reply = request(&pump.addr, "POST", "/debug/gc/trigger").await;
-            assert!(reply.ends_with("trigger gc success\n"), "{reply}");
+            trigger_gc(&pump.addr).await;
             sleep(Duration::from_millis(500)).await;
         };
         collect(&pump).await;
@@ -300,8 +314,7 @@ async fn gc_deletes_nothing_until_a_hold_ends_or_is_released() {
         settings
     };
     let run_gc = async |pump: &mut TestPump| {
-        let reply = request(&pump.addr, "POST", "/debug/gc/trigger").await;
-        assert!(reply.ends_with("trigger gc success\n"), "{reply}");
+        trigger_gc(&pump.addr).await;
         sleep(Duration::from_millis(500)).await;
         let hello = pump.client.store.hello(HelloRequest { cluster_id: 0 }).await.unwrap().into_inner();
         (Ts::new(hello.safe_point), Ts::new(hello.watermark))

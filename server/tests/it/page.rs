@@ -37,6 +37,8 @@ async fn the_page_answers_while_the_disk_is_full_and_then_hangs() {
     let root = Root::new();
     let mut settings = config(&root);
     settings.storage.stop_write_at_available_space = ByteSize(50);
+    // The indexer measures the disk, too, and could take the only answer.
+    settings.storage.index = false;
     let (answers, receiver) = channel();
     let receiver = Mutex::new(receiver);
     settings.space_probe = SpaceProbe::new(move |_| receiver.lock().recv().map_err(std::io::Error::other));

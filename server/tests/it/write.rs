@@ -127,6 +127,8 @@ async fn a_full_disk_refuses_prewrites_and_takes_outcomes() {
     let mut config = config(&root);
     config.storage.stop_write_at_available_space = binlog_types::ByteSize(u64::MAX);
     let mut pump = TestPump::start_with(root, config).await;
+    // The pump measures its disk in the background.
+    crate::http::reply_with(&pump, "/ready", "no available space").await;
     let late = prewrite(pump.client.ts().await, 1, 10);
     for refused in [pump.client.send(&late).await, pump.client.write(Bytes::new()).await] {
         let status = refused.unwrap_err();
