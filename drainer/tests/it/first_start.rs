@@ -17,7 +17,11 @@ async fn a_first_start_that_fails_is_taken_up_where_it_began() {
     let config = || Config { initial_commit_ts: -1, ..site.config() };
     // The tables are older than the position, and nobody has copied them into the destination.
     let drainer = site.run(config()).await;
-    workload.run(1, Limit::Transactions(5), |_| ()).await.unwrap();
+    // The drainer chooses its position some time after its start.
+    for _ in (0..200).take_while(|_| !drainer.has_ended()) {
+        workload.run(1, Limit::Transactions(5), |_| ()).await.unwrap();
+        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+    }
     let first = drainer.ends().await.unwrap_err().to_string();
     assert!(first.contains("no such table"), "{first}");
     // The error must come again. With a later position there would be no events, and no error.

@@ -45,6 +45,13 @@ async fn a_workload_arrives_through_crashes_and_restarts() {
     assert_eq!(state(&site).await, NodeState::Online, "nobody was told");
     workload.run(4, Limit::Transactions(50), |_| ()).await.unwrap();
     let second = workload.snapshot().await.unwrap();
+    // Unlike in a real crash, the task of the sink may still be committing.
+    let file = site.path("down.db").canonicalize().unwrap();
+    let is_closed = || {
+        let mut open = fs::read_dir("/proc/self/fd").unwrap().flatten();
+        !open.any(|fd| fs::read_link(fd.path()).is_ok_and(|path| path == file))
+    };
+    assert!(tokio::task::block_in_place(|| binlog_testkit::wait_until(Duration::from_secs(40), is_closed)));
     let drainer = site.drainer().await;
     site.expect(&second).await;
 
@@ -59,8 +66,11 @@ async fn a_workload_arrives_through_crashes_and_restarts() {
 
     // The checkpoint moves although nothing is committed.
     let before = site.checkpoint().await;
-    tokio::time::sleep(Duration::from_secs(5)).await;
-    assert!(site.checkpoint().await > before, "the checkpoint stands still");
+    let start = std::time::Instant::now();
+    while site.checkpoint().await <= before {
+        assert!(start.elapsed() < Duration::from_secs(40), "the checkpoint stands still");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
     drainer.stop().await;
     a.run_until(async {}).await.unwrap();
     b.run_until(async {}).await.unwrap();

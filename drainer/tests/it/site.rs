@@ -27,6 +27,10 @@ pub(crate) struct Stopper {
 }
 
 impl Stopper {
+    pub(crate) fn has_ended(&self) -> bool {
+        self.task.is_finished()
+    }
+
     pub(crate) async fn stop(self) {
         let _ = self.stop.send(());
         self.task.await.unwrap().unwrap();
@@ -93,7 +97,18 @@ impl Site {
     }
 
     pub(crate) async fn run(&self, config: Config) -> Stopper {
-        let drainer = Drainer::start(config).await.unwrap();
+        // After a crash within this process, a task of the last drainer holds its name for a moment.
+        let start = Instant::now();
+        let drainer = loop {
+            match Drainer::start(config.clone()).await {
+                Err(Error::ClusterUnavailable {
+                    source: binlog_cluster::Error::NameInUse { .. }, ..
+                }) if start.elapsed() < Duration::from_secs(20) => {
+                    tokio::time::sleep(Duration::from_millis(20)).await;
+                }
+                started => break started.unwrap(),
+            }
+        };
         let addr = drainer.addr().to_string();
         let (stop, stopped) = oneshot::channel();
         let task = tokio::spawn(drainer.run_until(async {
