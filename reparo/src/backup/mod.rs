@@ -312,16 +312,24 @@ mod tests {
         let args = [format!("-live={}", server.url()), format!("-out={}", folder.path().join("b").display())];
         let task = Task::load(Command::Backup, args.map(Into::into), |_| None, Ts::MAX);
         let Ok((Task::Backup(settings), _)) = task else { panic!("{task:?}") };
-        let mut longest_pause = Duration::ZERO;
+        // A pause is measured in written bytes, because a busy machine may stop this thread for any time.
+        let written = || -> u64 {
+            let directories = std::fs::read_dir(folder.path()).unwrap();
+            let files = directories.flat_map(|entry| std::fs::read_dir(entry.unwrap().path()).unwrap());
+            files.map(|file| file.unwrap().metadata().unwrap().len()).sum()
+        };
+        let (mut seen, mut longest_pause) = (0_u64, 0_u64);
         let timer = async {
             loop {
-                let started = Instant::now();
                 tokio::time::sleep(Duration::from_millis(1)).await;
-                longest_pause = longest_pause.max(started.elapsed());
+                let now = written();
+                longest_pause = longest_pause.max(now.saturating_sub(seen));
+                seen = now;
             }
         };
         let report = backup(&settings, &SystemClock::handle(), timer).await.unwrap();
         assert_eq!(report.rows, 100_000);
-        assert!(longest_pause < report.elapsed / 8, "{longest_pause:?} of {:?}", report.elapsed);
+        let longest_pause = longest_pause.max(report.bytes.saturating_sub(seen));
+        assert!(longest_pause < report.bytes / 8, "{longest_pause} of {} bytes", report.bytes);
     }
 }
