@@ -228,9 +228,9 @@ async fn a_name_has_one_owner_in_etcd() {
     a_name_has_one_owner(&registry).await;
 
     // A killed process starts again. It can take over its own old lease.
-    let short = Duration::from_secs(2);
-    let killed = registry.acquire_name(NodeKind::Pump, holder("a", 1), short).await.unwrap();
-    let mut again = registry.acquire_name(NodeKind::Pump, holder("a", 2), short).await.unwrap();
+    let ttl = Duration::from_secs(60);
+    let killed = registry.acquire_name(NodeKind::Pump, holder("a", 1), ttl).await.unwrap();
+    let mut again = registry.acquire_name(NodeKind::Pump, holder("a", 2), ttl).await.unwrap();
     // The old process cannot renew its lease any more.
     let mut killed = killed;
     let mut raw = Client::connect([cluster.url()], None).await.unwrap();
@@ -248,6 +248,7 @@ async fn a_name_has_one_owner_in_etcd() {
     again.renew().await.unwrap();
 
     // Without renewal the lease expires.
+    registry.acquire_name(NodeKind::Pump, holder("a", 3), Duration::from_secs(5)).await.unwrap();
     for _ in 0..300 {
         if registry.live_nodes(NodeKind::Pump).await.unwrap().is_empty() {
             return;

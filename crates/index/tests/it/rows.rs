@@ -75,7 +75,8 @@ fn scans_with_the_index_find_every_change() {
             skipped_bytes += selected.skipped_bytes;
         }
     }
-    let percent = 100 * read_bytes / (read_bytes + skipped_bytes);
+    // With some seeds, no table has a key.
+    let percent = 100 * read_bytes / std::cmp::max(read_bytes + skipped_bytes, 1);
     println!("read {percent} % for single rows");
     assert!(percent < 60, "the index excludes too little: {percent} % read");
 }

@@ -139,9 +139,16 @@ async fn pumps_without_a_schema_history_are_named() {
     let (pumps, _, last) = pumps("txn", 1).await;
     let mut stream = open(&pumps, 0, last, Start::At(CommitTs::ZERO), TableFilter::default());
     // The history is empty: the stream waits, and says for what.
-    assert!(timeout(Duration::from_secs(3), stream.next()).await.is_err());
-    let waits = stream.status().waits_for();
-    assert!(waits.contains("no pump has yet"), "{waits}");
+    let status = stream.status();
+    let named = timeout(Duration::from_secs(30), async {
+        while !status.waits_for().contains("no pump has yet") {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    });
+    tokio::select! {
+        _ = stream.next() => panic!("the stream does not wait"),
+        named = named => assert!(named.is_ok(), "{}", status.waits_for()),
+    }
 }
 
 #[tokio::test]

@@ -355,7 +355,11 @@ async fn what_is_not_dropped_holds_the_stream_back() {
     let mut small = options(0, None);
     small.memory_budget = 1 << 20;
     let mut stream = MergedStream::new(small, vec![member(&a)]);
-    let mut kept = Vec::new();
+    let mut kept: Vec<RecordBatch> = Vec::new();
+    while kept.iter().map(|batch| batch.records.len()).sum::<usize>() < 3 {
+        let next = timeout(Duration::from_secs(20), stream.next()).await;
+        kept.push(next.expect("the stream stands still").unwrap());
+    }
     while let Ok(batch) = timeout(Duration::from_millis(500), stream.next()).await {
         kept.push(batch.unwrap());
     }

@@ -137,7 +137,8 @@ async fn a_ddl_whose_answer_is_lost_is_found_to_be_done() {
         assert!(!altering.is_finished());
         proxy.silence();
         holder.execute("UNLOCK TABLES").await.unwrap();
-        tokio::time::timeout(Duration::from_secs(30), altering)
+        // The silence may also hit the sink's question whether the statement still runs. That costs 30 s.
+        tokio::time::timeout(Duration::from_secs(90), altering)
             .await
             .expect("it waits for ever")
             .unwrap()

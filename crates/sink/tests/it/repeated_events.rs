@@ -240,7 +240,10 @@ async fn a_restart_of_the_server_is_waited_for() {
             tokio::time::sleep(std::time::Duration::from_millis(40 + 90 * round as u64)).await;
             server.kill9();
             server.restart().unwrap();
-            sink = applying.await.unwrap();
+            // This sink might notice the restart only in the next round, and be opened again during the next kill.
+            drop(applying.await.unwrap());
+            let destination = crate::support::destination_of(&server);
+            sink = binlog_sink::Sink::open(&destination, crate::support::options()).await.unwrap();
             let counted = |sql: &str| server.sql(sql).unwrap().trim().to_owned();
             assert_eq!(
                 counted("select count(*), min(v), max(v) from d.k"),
