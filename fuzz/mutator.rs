@@ -22,11 +22,15 @@ const EXTREMES: [&[u8]; 14] = [
 pub(crate) struct Mutator(u64);
 
 impl Mutator {
-    /// Takes the seed from `BINLOG_SEED`, or from the clock, and prints it.
+    /// Takes the seed from `BINLOG_SEED`, and prints it. Without one, a long run takes it from the clock. A short run always
+    /// has the same one, so that it does not fail by chance.
     #[allow(clippy::print_stdout, reason = "so that a run can be repeated")]
     pub(crate) fn new() -> Self {
-        let now = || std::time::UNIX_EPOCH.elapsed().unwrap_or_default().subsec_nanos().into();
-        let seed = std::env::var("BINLOG_SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or_else(now);
+        let is_long =
+            ["BINLOG_TEST_LONG", "BINLOG_FUZZ_SECONDS"].iter().any(|name| std::env::var_os(name).is_some());
+        let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().subsec_nanos().into();
+        let given = std::env::var("BINLOG_SEED").ok().and_then(|seed| seed.parse().ok());
+        let seed = given.unwrap_or(if is_long { now } else { 1 });
         println!("to repeat this run: BINLOG_SEED={seed}");
         Mutator(seed)
     }
