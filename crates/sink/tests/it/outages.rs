@@ -50,6 +50,40 @@ async fn a_silent_connection_is_closed() {
 /// After a restart, a server gives out the same session IDs again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_connection_does_not_end_the_session_of_another_client() {
+    for destination_of in [destination_of, socket_of] {
+        check_reused_session_id(destination_of).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_connection_ends_the_statement_of_the_old_one() {
+    let server = Mariadb::start().unwrap();
+    let count = "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE INFO LIKE 'DO BENCHMARK%'";
+    let is_running = || server.sql(count).unwrap().trim() == "1";
+    for destination in [destination_of(&server), socket_of(&server)] {
+        let mut session = Session::open(&destination).await.unwrap();
+        let started = async {
+            while !is_running() {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        };
+        tokio::select! {
+            // Unlike SLEEP, this does not notice a closed connection.
+            result = session.execute("DO BENCHMARK(100000000000, MD5('a'))") => panic!("{result:?}"),
+            started = tokio::time::timeout(Duration::from_secs(60), started) => started.unwrap(),
+        }
+        session.abandon_statement();
+        session.execute_with_retry("DO 1").await.unwrap();
+        assert!(binlog_testkit::wait_until(Duration::from_secs(20), || !is_running()));
+    }
+}
+
+fn socket_of(server: &SqlServer) -> Destination {
+    let socket = Some(server.sql("SELECT @@socket").unwrap().trim().to_owned());
+    Destination::MySql(MySqlDestination { socket, user: "root".into(), ..MySqlDestination::default() })
+}
+
+async fn check_reused_session_id(destination_of: fn(&SqlServer) -> Destination) {
     let mut server = Mariadb::start().unwrap();
     // The ID must be above those that the restart itself takes.
     (0..50).for_each(|_| drop(std::net::TcpStream::connect(("127.0.0.1", server.port()))));

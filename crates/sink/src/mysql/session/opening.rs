@@ -67,29 +67,50 @@ pub(crate) struct SessionId {
     id: u64,
     /// Name of the server, because several servers may share one address.
     server: String,
-    /// The client's address and port, as the server sees them. After a restart, a server gives out the same IDs again.
-    client: Option<String>,
+    /// `None`: the server shows no address, or has no locks.
+    mark: Option<Mark>,
+}
+
+/// Tells a session from a later one with the same ID. After a restart, a server gives out the same IDs again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Mark {
+    /// The client's address and port, as the server sees them.
+    Address(String),
+    /// The name of a lock that the session holds. All clients of a unix socket have the same address.
+    Lock(String),
 }
 
 impl SessionId {
-    async fn of(connection: &mut MySqlConnection) -> sqlx::Result<Self> {
+    async fn of(connection: &mut MySqlConnection, destination: &MySqlDestination) -> sqlx::Result<Self> {
         let sql = "SELECT CAST(CONNECTION_ID() AS UNSIGNED), CONCAT(@@hostname, ':', @@port)";
         let row = sqlx::raw_sql(sql).fetch_one(&mut *connection).await?;
         let id = row.try_get(0)?;
-        Ok(SessionId { id, server: row.try_get_unchecked(1)?, client: client_of(connection, id).await })
+        let mark = match destination.socket {
+            Some(_) => take_new_lock(connection).await.map(Mark::Lock),
+            None => address_of(connection, id).await.map(Mark::Address),
+        };
+        Ok(SessionId { id, server: row.try_get_unchecked(1)?, mark })
     }
 
-    /// Whether the ID now belongs to the session of another client.
-    async fn is_reused(&self, connection: &mut MySqlConnection) -> bool {
-        let now = client_of(connection, self.id).await;
-        now.zip(self.client.as_ref()).is_some_and(|(now, then)| now != *then)
+    /// Whether the session is known to have ended, so that its ID may belong to another client.
+    async fn has_ended(&self, connection: &mut MySqlConnection) -> bool {
+        match &self.mark {
+            Some(Mark::Address(then)) => {
+                address_of(connection, self.id).await.is_some_and(|now| now != *then)
+            }
+            Some(Mark::Lock(name)) => {
+                let sql = format!("SELECT 'free' FROM DUAL WHERE IS_FREE_LOCK({})", literal::text(name));
+                first_text(connection, sql).await.is_some()
+            }
+            None => false,
+        }
     }
 
     /// Whether the server says that the session is idle or closed. False if the server does not answer.
     pub(crate) async fn is_idle(&self, destination: &MySqlDestination) -> bool {
         let check = with_timeout(Some(OPEN_TIMEOUT), async {
             let mut connection = connect(destination).await?;
-            if SessionId::of(&mut connection).await?.server != self.server {
+            if SessionId::of(&mut connection, destination).await?.server != self.server {
                 return Ok(false);
             }
             let sql = format!("SELECT COMMAND FROM information_schema.PROCESSLIST WHERE ID = {}", self.id);
@@ -106,8 +127,19 @@ impl SessionId {
 }
 
 /// `None`: there is no such session, or the server does not show it.
-async fn client_of(connection: &mut MySqlConnection, id: u64) -> Option<String> {
-    let sql = format!("SELECT HOST FROM information_schema.PROCESSLIST WHERE ID = {id}");
+async fn address_of(connection: &mut MySqlConnection, id: u64) -> Option<String> {
+    first_text(connection, format!("SELECT HOST FROM information_schema.PROCESSLIST WHERE ID = {id}")).await
+}
+
+/// Takes a lock with a name that nobody else uses, and returns the name. `None`: the server has no locks.
+async fn take_new_lock(connection: &mut MySqlConnection) -> Option<String> {
+    let name = first_text(connection, "SELECT CONCAT('tidb-binlog ', UUID())".to_owned()).await?;
+    let sql = format!("SELECT 'taken' FROM DUAL WHERE GET_LOCK({}, 0)", literal::text(&name));
+    first_text(connection, sql).await.map(|_| name)
+}
+
+/// The first value of a query. `None`: there is none, or the query has failed.
+async fn first_text(connection: &mut MySqlConnection, sql: String) -> Option<String> {
     sqlx::raw_sql(AssertSqlSafe(sql)).fetch_all(connection).await.ok()?.first()?.try_get_unchecked(0).ok()
 }
 
@@ -134,10 +166,10 @@ pub(crate) async fn open(
 ) -> sqlx::Result<(MySqlConnection, SessionId)> {
     with_timeout(Some(OPEN_TIMEOUT), async {
         let mut connection = connect(destination).await?;
-        let session_id = SessionId::of(&mut connection).await?;
+        let session_id = SessionId::of(&mut connection, destination).await?;
         // On another server, the same ID may belong to an unrelated session.
         if let Some(previous) = previous_session.filter(|previous| previous.server == session_id.server)
-            && !previous.is_reused(&mut connection).await
+            && !previous.has_ended(&mut connection).await
         {
             end_session(&mut connection, previous.id).await;
         }
