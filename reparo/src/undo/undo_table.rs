@@ -219,8 +219,12 @@ impl UndoTable {
         self.execute(BEGIN_SQL).await?;
         let state = if after.is_finished() { "finished" } else { "running" };
         let sql = format!(
-            "UPDATE {} SET state = '{state}', done_changes = {}, skipped_changes = {} WHERE id = '{}' AND state = 'running' AND done_changes = {}",
-            self.name, after.done, after.skipped, before.id, before.done
+            "UPDATE {} SET state = '{state}', done_changes = {}, skipped_changes = {} WHERE id = {} AND state = 'running' AND done_changes = {}",
+            self.name,
+            after.done,
+            after.skipped,
+            self.session.text_literal(&before.id),
+            before.done
         );
         match self.execute(&sql).await? {
             1 => Ok(()),
@@ -271,7 +275,7 @@ fn progress_of_row(row: &[Option<String>]) -> Option<UndoProgress> {
         return None;
     };
     let number = |text: &Option<String>| text.as_ref()?.parse::<u64>().ok();
-    Some(UndoProgress {
+    let progress = UndoProgress {
         id: id.clone()?,
         selection: selection.clone()?,
         through: CommitTs::new(number(through)?),
@@ -282,7 +286,8 @@ fn progress_of_row(row: &[Option<String>]) -> Option<UndoProgress> {
         skipped: number(skipped)?,
         take_back: take_back.clone()?,
         unconfirmed: 0,
-    })
+    };
+    (progress.done <= progress.total).then_some(progress)
 }
 
 /// Returns a SQL condition that compares the selection byte for byte.
@@ -301,4 +306,23 @@ fn hex_digits(text: &str) -> String {
         let _ = write!(hex, "{byte:02X}");
     }
     hex
+}
+
+#[cfg(test)]
+mod fuzz {
+    use super::*;
+    use crate::fuzz::{drive, row_of};
+
+    fn undo_row(data: &[u8]) {
+        let Some(undo) = progress_of_row(&row_of(data)) else { return };
+        assert!(undo.total.checked_sub(undo.done).is_some(), "a resumed undo counts its remaining changes");
+        let _ = (selection_text(&undo.selection), undo.explain(UndoError::Signal.into(), "").to_string());
+    }
+
+    #[test]
+    fn no_row_of_the_undo_table_makes_reparo_panic() {
+        let real = b"a1\tafter 471404056896339968, through 471404056896339999, tables a.b\t9\t10\tf0\t30\t20\t1\treparo undo";
+        assert!(progress_of_row(&row_of(real)).is_some());
+        drive::drive(&[("undo_row", undo_row)], &[real.to_vec()]);
+    }
 }

@@ -124,3 +124,20 @@ mod tests {
         assert!(RestoreRow::from_row(&[]).is_err());
     }
 }
+
+#[cfg(test)]
+mod fuzz {
+    use super::*;
+    use crate::fuzz::{drive, row_of};
+
+    fn restore_row(data: &[u8]) {
+        let _ = RestoreRow::from_row(&row_of(data)).map(|row| row.to_values());
+    }
+
+    #[test]
+    fn no_row_of_the_restore_table_makes_reparo_panic() {
+        let real = b"1\tcluster 7, tables a.b\t0\t471404056896339968\t5\t\ta gap\nanother gap";
+        assert!(RestoreRow::from_row(&row_of(real)).is_ok());
+        drive::drive(&[("restore_row", restore_row)], &[real.to_vec()]);
+    }
+}
