@@ -102,11 +102,13 @@ impl Reader {
     }
 
     fn seek(&mut self) -> Result<(), Error> {
-        let offsets = self.topic.seek_before(self.repeats.highest(), self.known_offset)?;
+        let Some(offsets) = self.topic.seek_before(self.repeats.highest(), self.known_offset)? else {
+            return Ok(());
+        };
         tracing::info!(offset = offsets.start, end = offsets.end, "reading the topic");
         // Above the known offset, Kafka has deleted messages. Below it, the topic may be a new one of the same name.
         (self.may_have_gap, self.end_offset) = (Some(offsets.start) != self.known_offset, offsets.end);
-        if self.may_have_gap && offsets.is_empty() && !self.topic.is_stopped() {
+        if self.may_have_gap && offsets.is_empty() {
             tracing::warn!(
                 "the topic is empty, and may have lost messages; the next message shows the end of the gap"
             );

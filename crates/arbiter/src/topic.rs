@@ -45,7 +45,7 @@ impl Topic {
     }
 
     /// Moves to a message below `commit_ts`, as late as it can, or else to the oldest one. Returns the offsets from there
-    /// to the end of the topic.
+    /// to the end of the topic. `None`: the arbiter stops.
     ///
     /// The commit_ts steps back where a drainer has repeated messages. But after any message, all higher ones follow. So
     /// a binary search finds a valid place. It is before `known_offset`, so that the reader sees what was applied before
@@ -54,8 +54,9 @@ impl Topic {
         &mut self,
         commit_ts: CommitTs,
         known_offset: Option<i64>,
-    ) -> Result<Range<i64>, Error> {
-        let Range { start: mut low, end } = self.offsets()?;
+    ) -> Result<Option<Range<i64>>, Error> {
+        // Do not seek in a topic that no broker has confirmed. With `debug`, librdkafka could deadlock when it closes.
+        let Some(Range { start: mut low, end }) = self.offsets()? else { return Ok(None) };
         let mut high = if commit_ts == CommitTs::ZERO { low } else { end };
         high = known_offset.filter(|offset| *offset > 0).map_or(high, |offset| high.min(offset));
         while high - low > 1 && !self.is_stopped() {
@@ -67,10 +68,11 @@ impl Topic {
             }
         }
         self.consumer.seek(low).map_err(|source| self.error(source))?;
-        Ok(low..end)
+        Ok(Some(low..end))
     }
 
-    fn offsets(&mut self) -> Result<Range<i64>, Error> {
+    /// `None`: the arbiter stops.
+    fn offsets(&mut self) -> Result<Option<Range<i64>>, Error> {
         let begun = Instant::now();
         while !self.is_stopped() {
             match self.consumer.offsets() {
@@ -80,11 +82,11 @@ impl Topic {
                 }
                 answer => {
                     self.has_answered = true;
-                    return answer.map_err(|source| self.error(source));
+                    return answer.map(Some).map_err(|source| self.error(source));
                 }
             }
         }
-        Ok(0..0)
+        Ok(None)
     }
 
     /// `None`: the message does not come, or is no binlog.

@@ -1,9 +1,10 @@
 //! How an arbiter continues, and what stops it.
 
+use binlog_e2e::program;
 use binlog_secondary::message::{
     Binlog, BinlogType, Column, ColumnInfo, DdlData, DmlData, Key, Mutation, Row, Table,
 };
-use binlog_testkit::{KafkaBroker, Mariadb};
+use binlog_testkit::{KafkaBroker, Mariadb, Process, free_port};
 use prost::Message as _;
 
 use super::setup::{Destination, TIMEOUT, Topic};
@@ -196,4 +197,22 @@ fn a_new_topic_that_begins_after_the_checkpoint_of_the_original_is_a_gap() {
     );
     topic.send(&[insert(50, 5)]);
     server.fails(&topic, &[], 2, "-up.accept-gap 20-49");
+}
+
+#[test]
+fn a_stop_before_the_first_answer_of_a_broker_reads_nothing() {
+    let folder = tempfile::tempdir().unwrap();
+    let (config, file) = (folder.path().join("arbiter.toml"), folder.path().join("down.db"));
+    // With these messages, librdkafka can deadlock after a seek in an unknown topic.
+    std::fs::write(&config, "[up.kafka]\ndebug = 'topic'").unwrap();
+    let flags = format!(
+        "-addr=127.0.0.1:0 -up.topic=t -up.kafka-addrs=127.0.0.1:{} -down.path={} -config={}",
+        free_port(),
+        file.display(),
+        config.display()
+    );
+    let mut arbiter = Process::start(program("arbiter"), flags.split(' ')).unwrap();
+    arbiter.wait_for_output("arbiter starts", TIMEOUT).unwrap();
+    assert!(arbiter.stop(TIMEOUT).unwrap().success());
+    assert!(!arbiter.output().contains("reading the topic"), "{}", arbiter.output());
 }
