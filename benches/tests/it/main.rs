@@ -1,14 +1,10 @@
-//! Runs `binlog-bench` with little work and checks its reports. With `BINLOG_TEST_LONG`, also checks that the speed is still
+//! Runs `binlog-bench` with little work and checks its reports. With `--long`, also checks that the speed is still
 //! close to that of the baselines.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Mutex, PoisonError};
 
 use serde_json::Value;
-
-/// Tests that run at the same time would disturb each other's figures.
-static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
 /// Little work, for tests that do not look at the speed.
 const SMALL: &[&str] = &["--num=3000", "--threads=8", "--value-size=512"];
@@ -42,7 +38,6 @@ fn figure(report: &Value, name: &str) -> f64 {
 
 #[test]
 fn engine_benchmarks_print_a_report_each() {
-    let _alone = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let dir = tempfile::tempdir().unwrap();
     let plots = dir.path().join("plots");
     let names = "fillsync,fillbatch,fillrandomcommit,rawappend,readseq,rawiterate,readrange,readwhilewriting,tail,gc,reopen";
@@ -63,7 +58,6 @@ fn engine_benchmarks_print_a_report_each() {
 
 #[test]
 fn grpc_benchmarks_measure_a_pump_and_a_bare_server() {
-    let _alone = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let dir = tempfile::tempdir().unwrap();
     let pump = format!("--pump={}", sibling("pump").display());
     let names = "--benchmarks=grpcbare,grpcwrite,grpcpull,grpcscan";
@@ -80,7 +74,6 @@ fn grpc_benchmarks_measure_a_pump_and_a_bare_server() {
 
 #[test]
 fn a_pump_captures_a_large_transaction_with_little_memory() {
-    let _alone = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let dir = tempfile::tempdir().unwrap();
     let small = run(dir.path(), &["--benchmarks=capture", "--num=1000"]);
     assert!(figure(&small[0], "speed/receiver") > 0.0, "{}", small[0]);
@@ -91,7 +84,6 @@ fn a_pump_captures_a_large_transaction_with_little_memory() {
 
 #[test]
 fn a_restore_by_net_changes_equals_a_replay() {
-    let _alone = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let dir = tempfile::tempdir().unwrap();
     // The benchmarks fail if the results differ.
     let reports = run(dir.path(), &["--benchmarks=restore-net,restore-net-inserts", "--num=3000"]);
@@ -110,11 +102,8 @@ const LOWEST_RATIOS: &[(&str, &str, &str, f64)] = &[
 ];
 
 #[test]
+#[ignore = "slow: ./dev test --long"]
 fn benchmarks_keep_close_to_their_baselines() {
-    if std::env::var_os("BINLOG_TEST_LONG").is_none() {
-        return;
-    }
-    let _alone = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let dir = tempfile::tempdir().unwrap();
     let mut too_slow = Vec::new();
     for (benchmarks, report, ratio, lowest) in LOWEST_RATIOS {

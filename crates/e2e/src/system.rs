@@ -6,7 +6,7 @@ use std::process::{Command, Output};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use binlog_testkit::{FakeCluster, Process, SqlServer, free_port, wait_until};
+use binlog_testkit::{FakeCluster, Process, SqlClient, SqlServer, free_port, wait_until};
 use tempfile::TempDir;
 
 use crate::program;
@@ -138,6 +138,16 @@ impl System {
         if let Some(mut process) = self.pumps.get_mut(i).and_then(|p| p.process.take()) {
             process.kill9();
         }
+    }
+
+    /// Stops pump `i` with SIGTERM, and waits until it has ended.
+    ///
+    /// # Errors
+    /// When the pump does not end well.
+    pub fn pause_pump(&mut self, i: usize) -> anyhow::Result<()> {
+        let mut process = self.pumps.get_mut(i).and_then(|p| p.process.take()).context("no such pump")?;
+        ensure!(process.stop(START_TIMEOUT)?.success(), "{}", process.output());
+        Ok(())
     }
 
     /// Takes pump `i` offline with `binlogctl`, and waits until it has ended.
@@ -338,7 +348,7 @@ impl System {
 }
 
 /// The drainer's checkpoint, read as users' scripts read it.
-pub fn checkpoint(target: &SqlServer) -> Option<u64> {
+pub fn checkpoint(target: &SqlClient) -> Option<u64> {
     commit_ts_of(&target.sql("SELECT checkPoint FROM tidb_binlog.checkpoint").ok()?)
 }
 

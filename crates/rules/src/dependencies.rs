@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::metadata::Metadata;
+use crate::metadata::{Metadata, packages_with_features};
 use crate::sources;
 
 /// A crate, the crates that it must not link (not even through others), and why.
@@ -26,8 +26,15 @@ const PROGRAMS: &[&str] =
 const MAY_IMPORT_PROGRAMS: &[&str] = &["binlog-tools", "binlog-bench", "binlog-console"];
 
 /// Crates that are no part of the product.
-const NOT_SHIPPED: &[&str] =
-    &["binlog-bench", "binlog-e2e", "binlog-rules", "binlog-simulation", "binlog-testdisk", "binlog-testkit"];
+const NOT_SHIPPED: &[&str] = &[
+    "binlog-all",
+    "binlog-bench",
+    "binlog-e2e",
+    "binlog-rules",
+    "binlog-simulation",
+    "binlog-testdisk",
+    "binlog-testkit",
+];
 
 /// Finds the chain of crates through which `from` links `to`.
 fn chain(linked: &BTreeMap<String, BTreeSet<String>>, from: &str, to: &str) -> Option<Vec<String>> {
@@ -100,4 +107,15 @@ fn crates_use_only_crates_below_them() {
             assert!(below, "{name} uses {dependency}, which ARCHITECTURE.md does not list below it");
         }
     }
+}
+
+#[test]
+fn the_tests_of_one_crate_need_no_other_build_of_a_dependency() {
+    let of_workspace = packages_with_features(&["--workspace"]);
+    let of_all = packages_with_features(&["--package=binlog-all"]);
+    let others: Vec<&String> = of_all.difference(&of_workspace).collect();
+    assert!(
+        others.is_empty(),
+        "the workspace has other features of these; add their user to crates/all: {others:?}"
+    );
 }

@@ -42,3 +42,15 @@ impl Metadata {
         Metadata { linked }
     }
 }
+
+/// Each package that cargo builds for the tests of a selection, with its features.
+pub(crate) fn packages_with_features(selection: &[&str]) -> BTreeSet<String> {
+    let output = Command::new(env!("CARGO"))
+        .args(["tree", "--locked", "--prefix=none", "--format={p} {f}"])
+        .args(selection)
+        .current_dir(sources::root())
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap().lines().map(|line| line.replace(" (*)", "")).collect()
+}

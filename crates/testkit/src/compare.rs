@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use crate::contents::line;
-use crate::{DatabaseContents, Row, TableContents};
+use crate::{DatabaseContents, Row, SqlClient, TableContents};
 
 /// Which columns to compare in another way than byte by byte.
 #[derive(Clone, Debug, Default)]
@@ -34,6 +34,22 @@ impl Comparison {
                 .single(schema, "floats", "uf");
         }
         comparison
+    }
+
+    /// Compares by value the columns of this server that TiDB and MySQL print in different ways.
+    ///
+    /// # Errors
+    /// When the server fails.
+    pub fn by_types_in(server: &SqlClient) -> anyhow::Result<Self> {
+        let add = |comparison: Self, [schema, table, column, kind]: [String; 4]| match kind {
+            _ if kind.starts_with("float") => comparison.single(&schema, &table, &column),
+            _ if kind.starts_with("double") || kind.ends_with("zerofill") => {
+                comparison.numeric(&schema, &table, &column)
+            }
+            _ if kind == "json" => comparison.json(&schema, &table, &column),
+            _ => comparison,
+        };
+        Ok(server.columns()?.into_iter().fold(Self::exact(), add))
     }
 
     /// Compares a column as numbers.

@@ -10,7 +10,7 @@ use binlog_proto::kvrpcpb::MvccGetByKeyResponse;
 use binlog_types::{StartTs, Ts};
 use bytes::{Buf as _, Bytes};
 use prost::Message as _;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use crate::{DatabaseContents, TableContents, unzstd};
 
@@ -28,7 +28,7 @@ pub struct WriteFrame {
 }
 
 /// A point of a capture, at which its tables were recorded.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct CapturePoint {
     /// PD's timestamp at this point.
     pub tso: Ts,

@@ -2,11 +2,9 @@
 
 use std::fs;
 use std::path::Path;
-use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use parking_lot::Mutex;
 use tempfile::TempDir;
 
 use crate::sql_server::cache;
@@ -38,7 +36,7 @@ broker.session.timeout.ms=4000
 ";
 
 /// A real Kafka broker with its own data directory. It creates a topic when a producer asks for it, and ends when this value
-/// is dropped. A start takes several seconds of CPU time, so use [`Self::shared`] where you can.
+/// is dropped. A start takes several seconds of CPU time.
 #[derive(Debug)]
 pub struct KafkaBroker {
     port: u16,
@@ -67,21 +65,6 @@ impl KafkaBroker {
     /// As [`Self::start`].
     pub fn start_secure(authority: &Authority, settings: &[(&str, &str)]) -> anyhow::Result<Self> {
         Self::start_with(Some(authority), settings)
-    }
-
-    /// A broker with the default settings, for all tests of this process that run at the same time. Each needs its own topic.
-    ///
-    /// # Errors
-    /// As [`Self::start`].
-    pub fn shared() -> anyhow::Result<Arc<Self>> {
-        static SHARED: Mutex<Weak<KafkaBroker>> = Mutex::new(Weak::new());
-        let mut shared = SHARED.lock();
-        if let Some(broker) = shared.upgrade() {
-            return Ok(broker);
-        }
-        let broker = Arc::new(Self::start(&[])?);
-        *shared = Arc::downgrade(&broker);
-        Ok(broker)
     }
 
     fn start_with(authority: Option<&Authority>, settings: &[(&str, &str)]) -> anyhow::Result<Self> {

@@ -1,10 +1,12 @@
 //! Helpers for tests: captured traffic, fake servers, and real servers that can be killed. Only tests use
 //! this crate, so its code may panic.
 //!
+//! This crate is internal: its items may change in any release.
+//!
 //! Captured traffic of a real TiDB:
 //!
 //! - [`fixtures`] reads the captures in `testdata/`. [`Replayer`] sends a capture to pumps as TiDB did.
-//! - [`change_feed`] plays recordings of TiKV's change feed.
+//! - [`change_feed`] plays recordings of TiKV's change feed. [`Recording`] writes new captures of both kinds.
 //! - [`DatabaseContents`] holds the tables of a database. [`assert_same`] compares two of them.
 //!
 //! Fake servers, which speak the real protocols:
@@ -20,7 +22,8 @@
 //!
 //! - [`SqlServer`], [`Etcd`], [`KafkaBroker`], [`S3Server`] and [`Process`] run real servers and our own programs.
 //! - [`Client`] writes to a pump, as TiDB does.
-//! - [`tidb_with_snapshots`] makes a MariaDB look like a TiDB that reads snapshots.
+//! - [`TidbCluster`] runs a real PD, TiKV and TiDB, for the live tests.
+//! - [`TidbSnapshots`] makes several MariaDBs look like one TiDB that reads snapshots.
 //! - [`relay_from_outside`] connects as if from another machine.
 //! - [`Authority`] makes certificates.
 //! - [`missing_metrics`] finds metrics of the original that our programs lack.
@@ -40,10 +43,13 @@ mod metrics;
 mod original_pump;
 mod panic_text;
 mod process;
+mod recording;
 mod relay;
 mod replay;
 mod s3_server;
+mod sql_client;
 mod sql_server;
+mod tidb_cluster;
 mod tidb_snapshots;
 mod tls;
 mod zstd;
@@ -59,10 +65,13 @@ pub use kafka_broker::KafkaBroker;
 pub use metrics::missing_metrics;
 pub use original_pump::{OriginalPump, leave_value_log};
 pub use process::{Process, free_port, wait_for_port, wait_until};
+pub use recording::{FeedMessage, Recording};
 pub use relay::relay_from_outside;
 pub use replay::Replayer;
 pub use s3_server::{S3Fault, S3Server};
+pub use sql_client::SqlClient;
 pub use sql_server::{Mariadb, Mysql, ServerKind, SqlServer};
-pub use tidb_snapshots::tidb_with_snapshots;
+pub use tidb_cluster::{TidbCluster, TidbPart, TidbPrograms, TidbVersion};
+pub use tidb_snapshots::TidbSnapshots;
 pub use tls::{Authority, CertFiles};
-pub use zstd::unzstd;
+pub use zstd::{unzstd, zstd};

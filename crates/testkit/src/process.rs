@@ -2,7 +2,7 @@
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
-use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, TcpListener, TcpStream, UdpSocket};
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -19,8 +19,8 @@ use crate::panic_text;
 /// before the program listens on it.
 const PORTS: std::ops::Range<u16> = 10_000..32_000;
 
-/// Returns a free port of 127.0.0.1. Never returns the same port twice in a process, because programs start
-/// to listen some time later.
+/// Returns a free port of 127.0.0.1. No test process gets it again until this one ends, because programs start
+/// to listen some time later, and restart with the same port.
 ///
 /// # Panics
 /// When there is no free port.
@@ -31,8 +31,15 @@ pub fn free_port() -> u16 {
     let mut candidates = std::iter::repeat_with(|| {
         PORTS.start + ((begin + NEXT.fetch_add(1, Ordering::Relaxed)) % PORTS.len()) as u16
     });
-    let is_free = |port: &u16| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok();
-    candidates.by_ref().take(PORTS.len()).find(is_free).expect("no free port")
+    // The UDP port with the same number is the reservation. No program of the tests uses UDP.
+    let reserve = |port: &u16| {
+        let reservation = UdpSocket::bind((Ipv4Addr::LOCALHOST, *port));
+        reservation
+            .and_then(|socket| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).map(|_| socket))
+            .map(std::mem::forget)
+            .is_ok()
+    };
+    candidates.by_ref().take(PORTS.len()).find(reserve).expect("no free port")
 }
 
 /// Waits until a program listens on a port of 127.0.0.1. Returns false after `limit`.

@@ -1,20 +1,19 @@
 //! Runs a private MariaDB or MySQL.
 
-mod dump;
 mod kind;
 
 use std::fs;
-use std::io::Write as _;
+use std::ops::Deref;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
 use tempfile::TempDir;
 
 pub(crate) use self::kind::cache;
 pub use self::kind::{Mariadb, Mysql, ServerKind};
-use crate::{Process, free_port};
+use crate::{Process, SqlClient, free_port};
 
 /// A real server with its own data directory. Connect as `root` without a password. It ends when this value
 /// is dropped.
@@ -22,7 +21,7 @@ use crate::{Process, free_port};
 pub struct SqlServer {
     kind: ServerKind,
     folder: TempDir,
-    port: u16,
+    client: SqlClient,
     args: Vec<String>,
     process: Process,
 }
@@ -66,7 +65,7 @@ impl SqlServer {
             let port = free_port();
             let path = |name: &str| folder.path().join(name).display().to_string();
             let mut args: Vec<String> =
-                kind.options().iter().chain(&OPTIONS).map(|option| (*option).to_owned()).collect();
+                kind.options().into_iter().chain(OPTIONS.map(str::to_owned)).collect();
             args.extend([
                 format!("--datadir={}", data.display()),
                 format!("--tmpdir={}", temporary.display()),
@@ -77,7 +76,9 @@ impl SqlServer {
             ]);
             args.extend(options.iter().map(|option| (*option).to_owned()));
             match launch(kind, port, &args) {
-                Ok(process) => return Ok(SqlServer { kind, folder, port, args, process }),
+                Ok(process) => {
+                    return Ok(SqlServer { kind, folder, client: SqlClient::new(port), args, process });
+                }
                 Err(error) => last = Some(error),
             }
         }
@@ -87,16 +88,6 @@ impl SqlServer {
     /// Whether it is a MariaDB or a MySQL.
     pub fn kind(&self) -> ServerKind {
         self.kind
-    }
-
-    /// The server's port on 127.0.0.1.
-    pub fn port(&self) -> u16 {
-        self.port
-    }
-
-    /// The URL for SQL clients.
-    pub fn url(&self) -> String {
-        format!("mysql://root@127.0.0.1:{}/", self.port)
     }
 
     /// The directory of its data and socket.
@@ -115,33 +106,16 @@ impl SqlServer {
     /// When the server does not start.
     pub fn restart(&mut self) -> anyhow::Result<()> {
         self.process.kill9();
-        self.process = launch(self.kind, self.port, &self.args)?;
+        self.process = launch(self.kind, self.port(), &self.args)?;
         Ok(())
     }
+}
 
-    /// Runs statements. Returns the selected rows, one on each line, with tabs between the columns.
-    ///
-    /// # Errors
-    /// The server's message about the first statement that fails.
-    pub fn sql(&self, statements: &str) -> anyhow::Result<String> {
-        let mut client = Command::new("mariadb")
-            .args(["--no-defaults", "--host=127.0.0.1", "--protocol=tcp", "--user=root", "--batch"])
-            .args(["--skip-column-names", "--default-character-set=utf8mb4", "--max-allowed-packet=1G"])
-            .arg("--init-command=SET time_zone='+00:00', sql_mode=''")
-            .arg(format!("--port={}", self.port))
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .context("mariadb must be installed")?;
-        let mut stdin = client.stdin.take().context("no standard input")?;
-        let text = statements.as_bytes().to_vec();
-        let writer = std::thread::spawn(move || stdin.write_all(&text));
-        let output = client.wait_with_output()?;
-        // If a statement fails, the client stops reading, and the write fails, too.
-        let _ = writer.join();
-        ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr).trim());
-        Ok(String::from_utf8(output.stdout)?)
+impl Deref for SqlServer {
+    type Target = SqlClient;
+
+    fn deref(&self) -> &SqlClient {
+        &self.client
     }
 }
 

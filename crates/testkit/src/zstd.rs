@@ -1,4 +1,4 @@
-//! Decompresses the captures.
+//! Compresses and decompresses the captures.
 
 use anyhow::{Context as _, ensure};
 use zstd_safe::{DCtx, InBuffer, OutBuffer};
@@ -27,28 +27,33 @@ pub fn unzstd(compressed: &[u8]) -> anyhow::Result<Vec<u8>> {
     Ok(plain)
 }
 
+/// Compresses bytes as well as it can, because the result goes into the repository.
+///
+/// # Errors
+/// When there is not enough memory.
+pub fn zstd(plain: &[u8]) -> anyhow::Result<Vec<u8>> {
+    let mut compressed = vec![0; zstd_safe::compress_bound(plain.len())];
+    let length = zstd_safe::compress(compressed.as_mut_slice(), plain, 19)
+        .map_err(|code| anyhow::anyhow!(zstd_safe::get_error_name(code)))?;
+    compressed.truncate(length);
+    Ok(compressed)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn zstd(plain: &[u8]) -> Vec<u8> {
-        let mut out = vec![0; zstd_safe::compress_bound(plain.len())];
-        let n = zstd_safe::compress(out.as_mut_slice(), plain, 3).unwrap();
-        out.truncate(n);
-        out
-    }
-
     #[test]
     fn concatenated_frames_are_decompressed() {
         let long: Vec<u8> = (0..1_000_000u32).flat_map(|n| n.to_le_bytes()).collect();
-        let bytes = [zstd(b"one"), zstd(b""), zstd(&long)].concat();
+        let bytes = [b"one".as_slice(), b"", &long].map(|plain| zstd(plain).unwrap()).concat();
         assert_eq!(unzstd(&bytes).unwrap(), [b"one".as_slice(), &long].concat());
         assert_eq!(unzstd(b"").unwrap(), b"");
     }
 
     #[test]
     fn incomplete_frames_and_other_bytes_are_errors() {
-        let bytes = zstd(&[7; 100_000]);
+        let bytes = zstd(&[7; 100_000]).unwrap();
         assert!(unzstd(&bytes[..bytes.len() - 1]).is_err());
         assert!(unzstd(b"not zstd at all").is_err());
     }

@@ -25,6 +25,7 @@ fn events(after: u64, through: u64) -> Vec<Event> {
 /// A drainer that prints what it passes to the sink, and which checkpoints it saves. Does nothing unless the next test has
 /// started it.
 #[test]
+#[ignore = "runs only as the child process of another test"]
 fn child() {
     let (Ok(dir), Ok(saved)) = (std::env::var(DIR), std::env::var(CHECKPOINT)) else { return };
     let mut saved: u64 = saved.parse().unwrap();
@@ -47,7 +48,9 @@ fn after_a_power_failure_the_log_has_all_that_the_sink_has_got() {
         for _ in 0..4 {
             disk.kill_at_sync(random.random_range(1..30));
             let mut command = Command::new(std::env::current_exe().unwrap());
-            command.args(["relay::disk_tests::child", "--exact", "--nocapture"]).envs(disk.env());
+            command
+                .args(["relay::disk_tests::child", "--exact", "--ignored", "--nocapture"])
+                .envs(disk.env());
             let output = command.env(DIR, disk.path()).env(CHECKPOINT, saved.to_string()).output().unwrap();
             assert_eq!(output.status.code(), None, "{output:?}");
             for line in String::from_utf8(output.stdout).unwrap().lines() {

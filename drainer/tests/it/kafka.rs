@@ -83,7 +83,7 @@ fn savepoint(site: &Site) -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_transaction_is_one_message_or_stops_the_drainer() {
-    let (site, broker) = (Site::new(), KafkaBroker::shared().unwrap());
+    let (site, broker) = (Site::new(), KafkaBroker::start(&[]).unwrap());
     let pump = site.pump("pump").await;
     let mut client = Client::connect(&pump.addr().to_string()).await;
     client.put_schema(schema(&[&table(10, "t", 2, false)]), 2).await;
@@ -127,7 +127,7 @@ async fn a_transaction_is_one_message_or_stops_the_drainer() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_checkpoint_of_the_original_may_be_in_a_database() {
-    let (site, broker, server) = (Site::new(), KafkaBroker::shared().unwrap(), Mariadb::start().unwrap());
+    let (site, broker, server) = (Site::new(), KafkaBroker::start(&[]).unwrap(), Mariadb::start().unwrap());
     let pump = site.pump("pump").await;
     let mut client = Client::connect(&pump.addr().to_string()).await;
     client.put_schema(schema(&[&table(10, "t", 2, false)]), 2).await;
@@ -157,7 +157,7 @@ async fn the_checkpoint_of_the_original_may_be_in_a_database() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deleted_row_has_the_values_of_its_virtual_columns() {
-    let (site, broker) = (Site::new(), KafkaBroker::shared().unwrap());
+    let (site, broker) = (Site::new(), KafkaBroker::start(&[]).unwrap());
     let pump = site.pump("pump").await;
     let mut client = Client::connect(&pump.addr().to_string()).await;
     let mut table = table(10, "t", 2, false);

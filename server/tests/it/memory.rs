@@ -19,9 +19,6 @@ const DRAINERS: usize = 8;
 /// The time limit for all readers. A drainer that stops reading must not delay the others by a timeout of its own.
 const READ_TIMEOUT: Duration = Duration::from_secs(50);
 
-/// Runs one test at a time, because they measure memory that depends on the speed of readers and disk.
-static ALONE: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
-
 async fn start(root: &Root, port: u16) -> (Process, Client) {
     start_within(root, port, "unlimited").await
 }
@@ -53,7 +50,6 @@ async fn memory_in_use(addr: &str) -> usize {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pulling_a_large_transaction_needs_little_memory_and_stuck_drainers_delay_nobody() {
-    let _alone = ALONE.lock().await;
     let root = Root::new();
     let port = binlog_testkit::free_port();
     let (mut process, mut client) = start(&root, port).await;
@@ -113,7 +109,6 @@ async fn storage_metric(addr: &str, name: &str) -> usize {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_prewrites_wait_for_the_memory_budget() {
-    let _alone = ALONE.lock().await;
     const WRITERS: usize = 20;
     /// The budget for requests.
     const BUDGET: usize = 256 * MIB;
@@ -158,7 +153,6 @@ async fn large_prewrites_wait_for_the_memory_budget() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn waiting_requests_need_little_memory() {
-    let _alone = ALONE.lock().await;
     const WRITERS: usize = 1500;
     /// The budget for requests, and the same again for what clients have sent of waiting ones.
     const LIMIT: usize = 512 * MIB;
@@ -186,7 +180,6 @@ async fn waiting_requests_need_little_memory() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_request_that_memory_cannot_hold_is_refused() {
-    let _alone = ALONE.lock().await;
     let root = Root::new();
     let port = binlog_testkit::free_port();
     let (_process, mut client) = start_within(&root, port, "4000000").await;

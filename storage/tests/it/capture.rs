@@ -182,6 +182,7 @@ fn a_crash_at_any_step_loses_nothing_that_is_not_captured_again() {
 
 /// The process that dies. Does nothing unless the next test has started it.
 #[test]
+#[ignore = "runs only as the child process of another test"]
 fn child() {
     let Some((store, seed)) = powerloss::open_to_die() else { return };
     for round in 0.. {

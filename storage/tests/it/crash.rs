@@ -22,6 +22,7 @@ static ABANDONED: Mutex<BTreeSet<u64>> = Mutex::new(BTreeSet::new());
 
 /// The process that is killed. Does nothing unless the other test has started it.
 #[test]
+#[ignore = "runs only as the child process of another test"]
 fn child() {
     let Ok(dir) = std::env::var(DIR) else { return };
     let number = |name: &str| std::env::var(name).unwrap().parse::<u64>().unwrap();
@@ -88,7 +89,7 @@ fn a_killed_process_loses_nothing_that_it_acknowledged() {
     let mut committed: BTreeMap<u64, u64> = BTreeMap::new();
     for round in 0..6 {
         let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["crash::child", "--exact", "--nocapture"])
+            .args(["crash::child", "--exact", "--ignored", "--nocapture"])
             .env(DIR, dir.path())
             .env(BASE, base.to_string())
             .env(SEED, random.random::<u32>().to_string())

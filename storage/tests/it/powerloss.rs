@@ -47,6 +47,7 @@ const CHILD: &str = "powerloss::child";
 
 /// The process that dies. Does nothing unless another test has started it.
 #[test]
+#[ignore = "runs only as the child process of another test"]
 fn child() {
     let Some((store, base)) = open_to_die() else { return };
     for n in 0..400 {
@@ -79,7 +80,7 @@ pub(crate) fn die(
     base: u64,
 ) -> BTreeSet<(u64, u64)> {
     let mut child = Command::new(std::env::current_exe().unwrap())
-        .args([child, "--exact", "--nocapture"])
+        .args([child, "--exact", "--ignored", "--nocapture"])
         .envs(disk.env())
         .env(DIR, store_dir(disk))
         .env(POINT, point)

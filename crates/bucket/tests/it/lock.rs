@@ -38,10 +38,8 @@ fn a_restarted_owner_takes_over_and_the_old_holder_notices() {
 }
 
 #[test]
+#[ignore = "slow: ./dev test --long"]
 fn the_lock_of_a_dead_writer_is_taken_over() {
-    if std::env::var_os("BINLOG_TEST_LONG").is_none() {
-        return;
-    }
     let server = S3Server::start();
     let bucket = open(&server.url("x"));
     bucket.create(".lock", b"dead\ntoken\n").unwrap();

@@ -36,6 +36,7 @@ use std::process::{Command, ExitCode};
 
 use anyhow::{Context as _, ensure};
 use clap::Parser as _;
+use libtest_mimic::{Arguments, Failed, Trial};
 
 use crate::options::Options;
 
@@ -43,8 +44,13 @@ const TEST_NAME: &str = "chaos::nothing_is_lost_whatever_fails";
 /// The directory of the run. It is set only inside the namespaces.
 const FOLDER_VARIABLE: &str = "BINLOG_CHAOS_FOLDER";
 
+/// `./dev chaos` passes `run` and the flags. Other arguments come from a test runner.
 fn main() -> ExitCode {
-    let Some(options) = options_of(env::args().skip(1).collect()) else { return ExitCode::SUCCESS };
+    if env::args().nth(1).is_none_or(|word| word != "run") {
+        return libtest_mimic::run(&Arguments::from_args(), vec![Trial::test(TEST_NAME, as_test)])
+            .exit_code();
+    }
+    let options = Options::parse_from(env::args().skip(1));
     let passed = match env::var_os(FOLDER_VARIABLE) {
         Some(folder) => run::run(options, Path::new(&folder)),
         None => nothing_is_lost_whatever_fails(&options),
@@ -59,19 +65,13 @@ fn main() -> ExitCode {
     }
 }
 
-/// `./dev chaos` passes `run` and the flags. Other arguments come from `cargo test`. `None`: they select other tests.
-fn options_of(args: Vec<String>) -> Option<Options> {
-    if args.first().is_some_and(|word| word == "run") {
-        return Some(Options::parse_from(args));
-    }
-    if args.iter().any(|arg| arg == "--list") {
-        println!("{TEST_NAME}: test");
-        return None;
-    }
-    let mut filters = args.iter().filter(|arg| !arg.starts_with('-')).peekable();
-    let is_selected = filters.peek().is_none() || filters.any(|filter| TEST_NAME.contains(filter.as_str()));
+fn as_test() -> Result<(), Failed> {
     let length = if env::var_os("BINLOG_TEST_LONG").is_some() { "--kills=1000" } else { "--minutes=1" };
-    is_selected.then(|| Options::parse_from(["run", length]))
+    match nothing_is_lost_whatever_fails(&Options::parse_from(["run", length])) {
+        Ok(true) => Ok(()),
+        Ok(false) => Err("see the report above".into()),
+        Err(error) => Err(format!("chaos cannot run: {error:#}").into()),
+    }
 }
 
 /// Starts this program again in new namespaces. When it ends, however it ends, Linux removes all its processes, mounts

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use binlog_e2e::program;
 use binlog_testkit::{
-    Comparison, Mariadb, S3Fault, S3Server, SqlServer, assert_same, fixtures, tidb_with_snapshots, unzstd,
+    Comparison, Mariadb, S3Fault, S3Server, SqlServer, TidbSnapshots, assert_same, fixtures, unzstd,
 };
 use binlog_types::Ts;
 
@@ -37,8 +37,11 @@ fn load(directory: &Path, server: &SqlServer) {
 async fn a_backup_and_the_binlogs_after_it_restore_any_moment() {
     let system = replayed("txn").await;
     let taken_at = point("txn", "t006");
-    let live = live_server(&system, taken_at, &["--version=8.0.11-TiDB-v8.5.3"]);
-    let port = tidb_with_snapshots(&live, taken_at, Ts::new(1)).unwrap();
+    // Clients go on writing while the backup runs.
+    let later = point("txn", "t012");
+    let [then, live] = [taken_at, later].map(|at| live_server(&system, at, &[TidbSnapshots::VERSION]));
+    let moments = &[(taken_at, &then), (later, &live)];
+    let port = TidbSnapshots { moments, present: taken_at, safe_point: Ts::ZERO }.serve().unwrap();
     let folder = tempfile::tempdir().unwrap();
     let directory = folder.path().join("monday");
     let backup = |more: &[&str]| {
@@ -107,9 +110,11 @@ fn damage(path: &Path) {
 async fn a_backup_has_everything_and_damage_is_noticed_before_it_is_loaded() {
     let system = replayed("seed").await;
     let taken_at = point("seed", "full_backup");
-    let live = live_server(&system, taken_at, &["--version=8.0.11-TiDB-v8.5.3"]);
+    let live = live_server(&system, taken_at, &[TidbSnapshots::VERSION]);
     live.sql(ODD_TABLES).unwrap();
-    let port = tidb_with_snapshots(&live, taken_at, Ts::new(1)).unwrap();
+    let port = TidbSnapshots { moments: &[(taken_at, &live)], present: taken_at, safe_point: Ts::ZERO }
+        .serve()
+        .unwrap();
     let folder = tempfile::tempdir().unwrap();
     let directory = folder.path().join("monday");
     let mut backup = Command::new(program("reparo"));

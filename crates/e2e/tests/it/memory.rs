@@ -147,10 +147,8 @@ fn wait_for(drainer: &mut Process, server: &SqlServer, commit_ts: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: ./dev test --long"]
 async fn memory_stays_flat_and_below_512_mb_under_a_mixed_load() {
-    if std::env::var_os("BINLOG_TEST_LONG").is_none() {
-        return;
-    }
     let length = Duration::from_secs(60 * setting("BINLOG_SOAK_MINUTES", 60));
     let largest_rows = setting("BINLOG_SOAK_MB", LARGEST_MB) * 1_000_000 / ROW_BYTES;
     let (folder, port) = (tempfile::tempdir().unwrap(), free_port());

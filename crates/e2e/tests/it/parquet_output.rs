@@ -11,10 +11,10 @@ use serde_json::Value;
 
 use crate::support::output_of;
 
-const DATABASE: &str = "full_backup_point_recover_1";
+pub(crate) const DATABASE: &str = "full_backup_point_recover_1";
 
 /// Returns the operation, the commit_ts and the old and new values of the table `jan_test_1`, as sorted lines.
-fn parquet_rows(out: &Path) -> Vec<String> {
+pub(crate) fn parquet_rows(out: &Path) -> Vec<String> {
     let mut lines = Vec::new();
     for file in fs::read_dir(out.join(DATABASE).join("jan_test_1/day=2026-11-22")).unwrap() {
         for row in SerializedFileReader::new(File::open(file.unwrap().path()).unwrap()).unwrap() {
@@ -31,7 +31,7 @@ fn parquet_rows(out: &Path) -> Vec<String> {
 }
 
 /// Returns the same lines for the output of `-format json`.
-fn json_rows(json: &str) -> Vec<String> {
+pub(crate) fn json_rows(json: &str) -> Vec<String> {
     let line = |line: &str| {
         let row: Value = serde_json::from_str(line).unwrap();
         let (old, new) = (&row["old"], &row["new"]);

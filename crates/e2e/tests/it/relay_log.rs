@@ -161,10 +161,8 @@ async fn a_large_transaction_is_completed_or_not_begun() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: ./dev test --long"]
 async fn random_rows_and_ddl_are_completed_after_each_kill() {
-    if std::env::var_os("BINLOG_TEST_LONG").is_none() {
-        return;
-    }
     let seed = crate::chaos::seed();
     let mut rng = SmallRng::seed_from_u64(seed);
     let (folder, server) = (tempfile::tempdir().unwrap(), Mariadb::start().unwrap());

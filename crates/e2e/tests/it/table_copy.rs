@@ -6,8 +6,8 @@ use std::process::Command;
 use binlog_catalog::{ColumnType, TableBuilder, Value};
 use binlog_e2e::{Source, System, program};
 use binlog_testkit::{
-    Comparison, DatabaseContents, Mariadb, Replayer, SqlServer, TableContents, assert_same, fixtures,
-    tidb_with_snapshots,
+    Comparison, DatabaseContents, Mariadb, Replayer, SqlServer, TableContents, TidbSnapshots, assert_same,
+    fixtures,
 };
 use binlog_types::Ts;
 
@@ -178,7 +178,8 @@ async fn tidb_reads_the_moment_itself_while_it_can() {
     let system = replayed("txn").await;
     // The live tables are older than the last binlogs, as if those were written meanwhile.
     let (moment, present) = (point("txn", "t006"), point("txn", "t012"));
-    let live = live_server(&system, present, &["--version=8.0.11-TiDB-v8.5.3"]);
+    let [then, live] = [moment, present].map(|at| live_server(&system, at, &[TidbSnapshots::VERSION]));
+    let moments = &[(moment, &then), (present, &live)];
     let folder = tempfile::tempdir().unwrap();
     let copied = async |port, system, name: &str| {
         let restore = LiveRestore { system, live_port: port, account: "reader" };
@@ -187,15 +188,15 @@ async fn tidb_reads_the_moment_itself_while_it_can() {
         Ok::<_, String>((report, selected(sqlite::contents(&file).await, &["bank"])))
     };
 
-    // Without binlogs. In this test, all snapshots have the present rows.
-    let port = tidb_with_snapshots(&live, present, moment).unwrap();
+    // Without binlogs.
+    let port = TidbSnapshots { moments, present, safe_point: moment }.serve().unwrap();
     let (report, contents) = copied(port, None, "read.db").await.unwrap();
     assert!(report.contains("TiDB still has these rows"), "{report}");
     let expected = |name| selected(fixtures::contents("txn", name).unwrap(), &["bank"]);
-    assert_same(&expected("t012"), &contents, &sqlite::comparison());
+    assert_same(&expected("t006"), &contents, &sqlite::comparison());
 
     // GC has deleted the rows of the moment.
-    let port = tidb_with_snapshots(&live, present, moment.next()).unwrap();
+    let port = TidbSnapshots { moments, present, safe_point: moment.next() }.serve().unwrap();
     let refused = copied(port, None, "refused.db").await.unwrap_err();
     assert!(refused.contains("no longer has its rows") && refused.contains("-from pd://"), "{refused}");
     let (report, contents) = copied(port, Some(&system), "back.db").await.unwrap();

@@ -8,7 +8,7 @@ use std::process::Command;
 
 use binlog_e2e::{System, program};
 use binlog_proto::binlog::Binlog;
-use binlog_testkit::{Comparison, Mariadb, Replayer, SqlServer, fixtures, tidb_with_snapshots};
+use binlog_testkit::{Comparison, Mariadb, Replayer, SqlServer, TidbSnapshots, fixtures};
 use binlog_types::Ts;
 use prost::Message as _;
 use tempfile::TempDir;
@@ -105,9 +105,9 @@ fn tidb_with_rows_of(server: &SqlServer, present: Ts) -> (SqlServer, u16) {
     let mut dump = Command::new("mariadb-dump");
     dump.args(["--no-defaults", "--host=127.0.0.1", "--protocol=tcp", "--user=root", "--hex-blob"]);
     dump.arg(format!("--port={}", server.port())).arg("--databases").args(schemas("seed"));
-    let copy = Mariadb::start_with(&["--version=8.0.11-TiDB-v8.5.3"]).unwrap();
+    let copy = Mariadb::start_with(&[TidbSnapshots::VERSION]).unwrap();
     copy.sql(&output_of(dump.output().unwrap()).unwrap().0).unwrap();
-    let port = tidb_with_snapshots(&copy, present, Ts::new(1)).unwrap();
+    let port = TidbSnapshots { moments: &[(present, &copy)], present, safe_point: Ts::ZERO }.serve().unwrap();
     (copy, port)
 }
 

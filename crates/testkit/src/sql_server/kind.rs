@@ -78,7 +78,7 @@ impl ServerKind {
                 let installed = PathBuf::from("/usr/sbin/mariadbd");
                 if installed.exists() { installed } else { PathBuf::from("mariadbd") }
             }
-            ServerKind::Mysql => cache().join("mysql/mysqld"),
+            ServerKind::Mysql => cache().join("mysql/bin/mysqld"),
         }
     }
 
@@ -92,14 +92,18 @@ impl ServerKind {
 
     /// Options for a small and fast server. They are safe if only the process is killed, because the system
     /// still writes its data.
-    pub(super) fn options(self) -> &'static [&'static str] {
-        match self {
+    pub(super) fn options(self) -> Vec<String> {
+        let basedir = format!("--basedir={}", cache().join("mysql").display());
+        let options: &[&str] = match self {
             ServerKind::Mariadb => {
-                &["--no-defaults", "--innodb-log-file-size=16M", "--performance-schema=0", "--log-warnings=1"]
+                &["--innodb-log-file-size=16M", "--performance-schema=0", "--log-warnings=1"]
             }
-            // No `--no-defaults`: the script that starts MySQL sets it.
-            ServerKind::Mysql => &["--innodb-redo-log-capacity=32M", "--mysqlx=0"],
-        }
+            // The paths that are compiled into this MySQL do not exist.
+            ServerKind::Mysql => {
+                &[&basedir, "--secure-file-priv=", "--innodb-redo-log-capacity=32M", "--mysqlx=0"]
+            }
+        };
+        ["--no-defaults"].iter().chain(options).map(|option| (*option).to_owned()).collect()
     }
 
     /// An initialised data directory to copy. It is created once on each machine.
@@ -112,7 +116,9 @@ impl ServerKind {
         fs::create_dir_all(&root)?;
         let lock = fs::File::create(root.join("lock"))?;
         flock(&lock, FlockOperation::LockExclusive)?;
-        let template = root.join("template-1");
+        // A server may refuse the directory of another version.
+        let program = fs::metadata(self.program()).map_or(0, |file| file.len());
+        let template = root.join(format!("template-{program}"));
         if template.is_dir() {
             return Ok(template);
         }
@@ -131,9 +137,12 @@ impl ServerKind {
             ServerKind::Mariadb => run(Command::new("mariadb-install-db")
                 .args(["--no-defaults", "--user=root", "--auth-root-authentication-method=normal"])
                 .args(["--skip-test-db", "--innodb-log-file-size=16M", &folder])),
-            ServerKind::Mysql => run(Command::new(self.program())
-                .args(["--initialize-insecure", "--user=root", "--innodb-doublewrite=OFF"])
-                .args(["--innodb-redo-log-capacity=32M", &folder])),
+            ServerKind::Mysql => run(Command::new(self.program()).args(self.options()).args([
+                "--initialize-insecure",
+                "--user=root",
+                "--innodb-doublewrite=OFF",
+                &folder,
+            ])),
         }
     }
 }

@@ -2,5 +2,5 @@
 
 mod captures;
 mod chaos;
-mod setup;
+pub(crate) mod setup;
 mod stops;

@@ -13,15 +13,15 @@ use binlog_testkit::{DatabaseContents, KafkaBroker, Process, SqlServer, wait_unt
 use crate::sqlite;
 use crate::support::file_checkpoint;
 
-pub(super) const TIMEOUT: Duration = Duration::from_secs(180);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(180);
 
-pub(super) struct Topic {
+pub(crate) struct Topic {
     address: String,
-    pub(super) name: String,
+    pub(crate) name: String,
 }
 
 impl Topic {
-    pub(super) fn new(broker: &KafkaBroker, name: &str) -> Self {
+    pub(crate) fn new(broker: &KafkaBroker, name: &str) -> Self {
         Topic { address: broker.address(), name: name.to_owned() }
     }
 
@@ -31,7 +31,7 @@ impl Topic {
         config
     }
 
-    pub(super) fn send(&self, messages: &[impl AsRef<[u8]>]) {
+    pub(crate) fn send(&self, messages: &[impl AsRef<[u8]>]) {
         let mut config = self.client();
         // The broker limits the compressed size.
         config
@@ -47,7 +47,7 @@ impl Topic {
     }
 
     /// Deletes messages as the retention does.
-    pub(super) async fn delete_before(&self, offset: i64) {
+    pub(crate) async fn delete_before(&self, offset: i64) {
         let admin: AdminClient<DefaultClientContext> = self.client().create().unwrap();
         let mut partitions = TopicPartitionList::new();
         partitions.add_partition_offset(&self.name, 0, Offset::Offset(offset)).unwrap();
@@ -57,13 +57,13 @@ impl Topic {
     }
 }
 
-pub(super) enum Destination {
+pub(crate) enum Destination {
     Server(Box<SqlServer>),
     File(PathBuf),
 }
 
 impl Destination {
-    pub(super) fn start_arbiter(&self, topic: &Topic, flags: &[&str]) -> Process {
+    pub(crate) fn start_arbiter(&self, topic: &Topic, flags: &[&str]) -> Process {
         let own = [
             "-addr=127.0.0.1:0".to_owned(),
             format!("-up.kafka-addrs={}", topic.address),
@@ -87,14 +87,14 @@ impl Destination {
         }
     }
 
-    pub(super) fn wait_for(&self, arbiter: &mut Process, topic: &Topic, commit_ts: u64) {
+    pub(crate) fn wait_for(&self, arbiter: &mut Process, topic: &Topic, commit_ts: u64) {
         let is_there = || self.checkpoint(topic).is_some_and(|reached| reached >= commit_ts);
         wait_until(TIMEOUT, || is_there() || !arbiter.is_running());
         assert!(is_there(), "the arbiter does not get to {commit_ts}:\n{}", arbiter.output());
     }
 
     /// Runs an arbiter up to `commit_ts`, and stops it. Returns its log.
-    pub(super) fn apply(&self, topic: &Topic, commit_ts: u64, flags: &[&str]) -> String {
+    pub(crate) fn apply(&self, topic: &Topic, commit_ts: u64, flags: &[&str]) -> String {
         let mut arbiter = self.start_arbiter(topic, flags);
         arbiter.wait_for_output("reading the topic", TIMEOUT).unwrap();
         self.wait_for(&mut arbiter, topic, commit_ts);
@@ -103,18 +103,18 @@ impl Destination {
     }
 
     /// Runs an arbiter that must end with this exit code and message.
-    pub(super) fn fails(&self, topic: &Topic, flags: &[&str], code: i32, message: &str) {
+    pub(crate) fn fails(&self, topic: &Topic, flags: &[&str], code: i32, message: &str) {
         let mut arbiter = self.start_arbiter(topic, flags);
         assert_eq!(arbiter.wait(TIMEOUT).unwrap().code(), Some(code), "{}", arbiter.output());
         assert!(arbiter.output().contains(message), "{message}:\n{}", arbiter.output());
     }
 
-    pub(super) fn sql(&self, statements: &str) -> String {
+    pub(crate) fn sql(&self, statements: &str) -> String {
         let Destination::Server(server) = self else { unreachable!("only servers are asked") };
         server.sql(statements).unwrap().trim().to_owned()
     }
 
-    pub(super) async fn contents(&self) -> DatabaseContents {
+    pub(crate) async fn contents(&self) -> DatabaseContents {
         match self {
             Destination::Server(server) => server.dump_all().unwrap(),
             Destination::File(file) => sqlite::contents(file).await,

@@ -1,0 +1,106 @@
+//! Reads snapshots of the source while its clients write. Each result must be that of exactly the right moment.
+
+use std::path::Path;
+
+use anyhow::{Context as _, ensure};
+use binlog_testkit::TidbCluster;
+
+use crate::bank::Bank;
+use crate::site::{Site, Target, expect_contents, reparo};
+
+pub(crate) fn table_as_it_was(site: &mut Site) -> anyhow::Result<()> {
+    let bank = Bank::open(site.source.client())?;
+    bank.work()?;
+    let moment = site.source.now()?;
+    bank.work()?;
+    for target in Target::ALL {
+        let (live, into) = (site.source.client().url(), site.client(target).url());
+        reparo(&[
+            "restore",
+            "-live",
+            &live,
+            "-db=bank",
+            "-before",
+            &moment.next().to_string(),
+            "-into",
+            &into,
+        ])?;
+        expect_contents(&site.client(target), &site.truth(moment)?).with_context(|| format!("{target:?}"))?;
+    }
+    bank.close().map(drop)
+}
+
+pub(crate) fn by_reparo(site: &mut Site) -> anyhow::Result<()> {
+    let live = site.source.client().url();
+    let back_up = |dir: &Path| reparo(&["backup", "-live", &live, "-out", &dir.to_string_lossy()]);
+    restore_after_backup(site, back_up, |site, _, flags| site.reparo("restore", flags), Target::Mysql)
+}
+
+pub(crate) fn by_dumpling(site: &mut Site) -> anyhow::Result<()> {
+    let (dumpling, port) =
+        (site.programs.find("dumpling").context("no dumpling")?, site.source.client().port());
+    let back_up = |dir: &Path| {
+        let flags = [
+            "--host=127.0.0.1".to_owned(),
+            "--status-addr=".to_owned(),
+            "--params=time_zone=+00:00".to_owned(),
+            format!("--port={port}"),
+            format!("--output={}", dir.display()),
+        ];
+        TidbCluster::run_tool(&dumpling, &flags)
+    };
+    let restore = |site: &Site, _: &Path, flags: &[String]| {
+        site.reparo("restore", &[flags, &["-backup-time-zone=+00:00".to_owned()]].concat())
+    };
+    restore_after_backup(site, back_up, restore, Target::Mysql)
+}
+
+pub(crate) fn by_br(site: &mut Site) -> anyhow::Result<()> {
+    let br = site.programs.find("br").context("no br")?;
+    let run = |command: &str, cluster: &TidbCluster, dir: &Path| {
+        let flags = [
+            command.to_owned(),
+            "full".to_owned(),
+            // The programs may be of different versions.
+            "--check-requirements=false".to_owned(),
+            "--log-file=br.log".to_owned(),
+            format!("--pd={}", cluster.pd_address()),
+            format!("--storage=local://{}", dir.display()),
+        ];
+        TidbCluster::run_tool(&br, &flags)
+    };
+    let restore = |site: &Site, dir: &Path, flags: &[String]| {
+        let advice =
+            site.reparo("restore", flags).err().context("reparo cannot load BR's files")?.to_string();
+        let pd = format!("--pd {}", site.second_cluster.pd_address());
+        ensure!(advice.contains("br restore full") && advice.contains(&pd), "{advice}");
+        run("restore", &site.second_cluster, dir)?;
+        site.reparo("restore", flags)
+    };
+    restore_after_backup(site, |dir| run("backup", &site.source, dir), restore, Target::Tidb)
+}
+
+/// If the backup is of another moment than it says, the keyless table has too many rows in the end, or too few.
+fn restore_after_backup(
+    site: &Site,
+    back_up: impl FnOnce(&Path) -> anyhow::Result<String>,
+    restore: impl FnOnce(&Site, &Path, &[String]) -> anyhow::Result<String>,
+    target: Target,
+) -> anyhow::Result<()> {
+    let (folder, bank) = (tempfile::tempdir()?, Bank::open(site.source.client())?);
+    let dir = folder.path().join("backup");
+    bank.work()?;
+    back_up(&dir)?;
+    bank.work()?;
+    let moment = site.source.now()?;
+    bank.work()?;
+    bank.close()?;
+    let client = site.client(target);
+    let flags = [
+        format!("-full-backup={}", dir.display()),
+        format!("-stop={moment}"),
+        format!("-into={}", client.url()),
+    ];
+    restore(site, &dir, &flags)?;
+    expect_contents(&client, &site.truth(moment)?)
+}

@@ -1,0 +1,118 @@
+//! Runs the programs beside a real TiDB, PD and TiKV: `./dev test --cluster DIR`. docs/design/tests.md describes it.
+//!
+//! Each file in `testdata/scenarios` is a test, with binlogs and with capture. A cluster takes long to start, so the tests
+//! share it, and run one after the other. The tests `recorded::…` replay recordings of scenarios, and need no cluster.
+
+#![expect(clippy::print_stderr, reason = "a test harness shows its progress")]
+
+mod backups;
+mod bank;
+mod node;
+mod record;
+mod replay;
+mod replicate;
+mod scenario;
+mod site;
+
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use binlog_testkit::{TidbPrograms, TidbVersion};
+use libtest_mimic::{Arguments, Completion, Failed, Trial};
+use parking_lot::Mutex;
+
+use crate::scenario::Scenario;
+use crate::site::{Mode, Site};
+
+const NEEDS_CLUSTER: &str = "needs a real cluster: ./dev test --cluster DIR";
+
+fn main() -> anyhow::Result<ExitCode> {
+    let programs = TidbPrograms::given()?;
+    if let Ok(name) = std::env::var("BINLOG_RECORD") {
+        record::record(&programs.context(NEEDS_CLUSTER)?, &Scenario::named(&name)?)?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    let (scenarios, live) = (Scenario::all()?, Live { programs, site: Arc::default() });
+    let mut trials = Vec::new();
+    for mode in Mode::ALL {
+        for scenario in &scenarios {
+            if mode.has_recording(&scenario.name) {
+                let (name, scenario) = (format!("recorded::{mode}::{}", scenario.name), scenario.clone());
+                trials.push(Trial::test(name, move || replay::replay(mode, &scenario).map_err(failure)));
+            }
+            let (needs, own) = (Needs { version: scenario.needs, program: None }, scenario.clone());
+            trials.push(live.trial(mode, &scenario.name, needs, move |site| replicate::check(site, &own)));
+        }
+        let tool = |name| Needs { program: Some(name), ..Needs::default() };
+        trials.extend([
+            live.trial(mode, "a_table_is_copied_as_it_was", Needs::default(), backups::table_as_it_was),
+            live.trial(mode, "our_backup_under_writes", Needs::default(), backups::by_reparo),
+            live.trial(mode, "dumpling_under_writes", tool("dumpling"), backups::by_dumpling),
+            live.trial(mode, "br_under_writes", tool("br"), backups::by_br),
+            live.trial(mode, "bank_under_kill_9", Needs::default(), bank::survives_kills),
+        ]);
+    }
+    let conclusion = libtest_mimic::run(&Arguments::from_args(), trials);
+    // The servers end with the site.
+    drop(live);
+    Ok(conclusion.exit_code())
+}
+
+fn failure(error: anyhow::Error) -> Failed {
+    format!("{error:#}").into()
+}
+
+/// What a test needs of the cluster.
+#[derive(Clone, Copy, Default)]
+struct Needs {
+    version: TidbVersion,
+    program: Option<&'static str>,
+}
+
+struct Live {
+    programs: Option<TidbPrograms>,
+    /// The clusters that the last test has left in order.
+    site: Arc<Mutex<Option<Site>>>,
+}
+
+impl Live {
+    fn trial(
+        &self,
+        mode: Mode,
+        name: &str,
+        needs: Needs,
+        test: impl FnOnce(&mut Site) -> anyhow::Result<()> + Send + 'static,
+    ) -> Trial {
+        let (programs, shared) = (self.programs.clone(), Arc::clone(&self.site));
+        let run = move || {
+            let programs = programs.context(NEEDS_CLUSTER)?;
+            if let Some(reason) = lack(&programs, mode, needs) {
+                return Ok(Completion::ignored_with(reason));
+            }
+            let mut shared = shared.lock();
+            let mut site = match shared.take().filter(|site| site.mode == mode) {
+                Some(site) => site,
+                None => Site::start(&programs, mode)?,
+            };
+            let result = test(&mut site);
+            match site.clear() {
+                Ok(()) => *shared = Some(site),
+                Err(error) => eprintln!("The next test starts new clusters: {error:#}"),
+            }
+            result.map(|()| Completion::Completed)
+        };
+        Trial::ignorable_test(format!("{mode}::{name}"), || run().map_err(failure)).with_ignored_flag(true)
+    }
+}
+
+/// Says why these programs cannot run a test.
+fn lack(programs: &TidbPrograms, mode: Mode, needs: Needs) -> Option<String> {
+    let TidbVersion(major, minor) = needs.version;
+    match needs.program {
+        _ if !mode.works_with(programs) => Some(format!("this TiDB has no {mode}")),
+        _ if programs.version < needs.version => Some(format!("needs TiDB {major}.{minor}")),
+        Some(name) if programs.find(name).is_none() => Some(format!("needs the program {name}")),
+        _ => None,
+    }
+}

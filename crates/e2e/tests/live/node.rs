@@ -1,0 +1,70 @@
+//! A pump or a drainer that a test can kill and start again.
+
+use std::time::Duration;
+
+use anyhow::ensure;
+use binlog_e2e::program;
+use binlog_testkit::{Process, free_port};
+use tempfile::TempDir;
+
+use crate::site::PATIENCE;
+
+pub(crate) struct Node {
+    pub(crate) process: Process,
+    name: &'static str,
+    flags: Vec<String>,
+    port: u16,
+    _folder: TempDir,
+}
+
+impl Node {
+    /// Starts the program `name` with a new address and data directory. `config` is the text of its configuration file.
+    pub(crate) fn start(name: &'static str, pd_url: &str, config: &str) -> anyhow::Result<Self> {
+        let (folder, port) = (tempfile::tempdir()?, free_port());
+        let file = folder.path().join("config.toml");
+        std::fs::write(&file, config)?;
+        let flags = vec![
+            format!("-addr=127.0.0.1:{port}"),
+            format!("-node-id={name}-{port}"),
+            format!("-pd-urls={pd_url}"),
+            format!("-data-dir={}", folder.path().join("data").display()),
+            format!("-config={}", file.display()),
+        ];
+        let process = launch(name, &flags, port)?;
+        Ok(Node { process, name, flags, port, _folder: folder })
+    }
+
+    pub(crate) fn port(&self) -> u16 {
+        self.port
+    }
+
+    /// Starts the node with its existing data. If it runs, it is killed first.
+    pub(crate) fn restart(&mut self) -> anyhow::Result<()> {
+        self.process.kill9();
+        self.process = launch(self.name, &self.flags, self.port)?;
+        Ok(())
+    }
+
+    pub(crate) fn ensure_running(&mut self) -> anyhow::Result<()> {
+        ensure!(self.process.is_running(), "the {} has ended:\n{}", self.name, self.process.output());
+        Ok(())
+    }
+}
+
+impl Drop for Node {
+    /// A new pump would wait for a drainer that was killed. One that was stopped is paused.
+    fn drop(&mut self) {
+        if self.process.is_running() {
+            let _ = self.process.stop(Duration::from_secs(30));
+        }
+    }
+}
+
+fn launch(name: &str, flags: &[String], port: u16) -> anyhow::Result<Process> {
+    let mut process = Process::start_with_env(program(name), flags, &[("TZ", "UTC")])?;
+    process.wait_for_port(port, PATIENCE)?;
+    if name == "pump" {
+        process.wait_for_output("pump is online", PATIENCE)?;
+    }
+    Ok(process)
+}

@@ -1,0 +1,256 @@
+//! Runs a private cluster of real PD, TiKV and TiDB servers, from programs that the user provides.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::str::FromStr;
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use binlog_types::Ts;
+use tempfile::TempDir;
+
+use crate::{Process, SqlClient, free_port};
+
+/// TiDB creates its own tables at its first start. With an unoptimised TiKV on a busy machine, that takes minutes.
+const START_TIMEOUT: Duration = Duration::from_secs(600);
+
+const PD_CONFIG: &str = "
+[replication]
+max-replicas = 1
+[dashboard]
+enable-telemetry = false
+";
+
+/// By default, TiKV takes almost half of the memory, reserves 5 % of the disk, and needs 80 000 open files.
+const TIKV_CONFIG: &str = r#"
+[storage]
+reserve-space = "0"
+[storage.block-cache]
+capacity = "256MB"
+[rocksdb]
+max-open-files = 256
+[raftdb]
+max-open-files = 256
+[raftstore]
+capacity = "20GB"
+"#;
+
+const TIDB_CONFIG: &str = r#"
+enable-telemetry = false
+temp-dir = "temp"
+tmp-storage-path = "spill"
+[experimental]
+allow-expression-index = true
+"#;
+
+/// A version of TiDB, such as 8.5.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct TidbVersion(pub u32, pub u32);
+
+impl FromStr for TidbVersion {
+    type Err = anyhow::Error;
+
+    /// Reads `6.5` or `v8.5.3-pre`.
+    fn from_str(text: &str) -> anyhow::Result<Self> {
+        let mut numbers = text.trim().trim_start_matches('v').split(['.', '-']).map(str::parse);
+        match (numbers.next(), numbers.next()) {
+            (Some(Ok(major)), Some(Ok(minor))) => Ok(TidbVersion(major, minor)),
+            _ => anyhow::bail!("{text:?} is no version of TiDB, such as 6.5"),
+        }
+    }
+}
+
+/// The directory with `pd-server`, `tikv-server` and `tidb-server`, and perhaps `dumpling` and `br`.
+#[derive(Clone, Debug)]
+pub struct TidbPrograms {
+    dir: PathBuf,
+    /// The version of `tidb-server`.
+    pub version: TidbVersion,
+}
+
+impl TidbPrograms {
+    /// The programs of `./dev test --cluster DIR`. `None`: no directory was given.
+    ///
+    /// # Errors
+    /// When `tidb-server` does not tell its version.
+    pub fn given() -> anyhow::Result<Option<Self>> {
+        let Some(dir) = std::env::var_os("BINLOG_CLUSTER").map(PathBuf::from) else { return Ok(None) };
+        let tidb = dir.join("tidb-server");
+        let output = Command::new(&tidb).arg("-V").output().with_context(|| tidb.display().to_string())?;
+        let text = String::from_utf8_lossy(&output.stdout);
+        let release = text.lines().find_map(|line| line.strip_prefix("Release Version:"));
+        let version =
+            release.with_context(|| format!("tidb-server -V names no release:\n{text}"))?.parse()?;
+        Ok(Some(TidbPrograms { dir, version }))
+    }
+
+    /// The path of a program. `None`: the directory does not have it.
+    pub fn find(&self, name: &str) -> Option<PathBuf> {
+        Some(self.dir.join(name)).filter(|path| path.is_file())
+    }
+
+    /// Whether this TiDB can send binlogs. Version 8.4 removed them:
+    /// <https://docs.pingcap.com/tidb/stable/release-8.4.0/#removed-features>.
+    pub fn has_binlogs(&self) -> bool {
+        self.version < TidbVersion(8, 4)
+    }
+}
+
+/// A server of a [`TidbCluster`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TidbPart {
+    /// PD, with its etcd.
+    Pd,
+    /// The only store.
+    Tikv,
+    /// The SQL server.
+    Tidb,
+}
+
+/// One PD, one TiKV and one TiDB, which listen only on 127.0.0.1. They end when this value is dropped.
+#[derive(Debug)]
+pub struct TidbCluster {
+    /// By [`TidbPart`]. `None`: not started yet.
+    processes: [Option<Process>; 3],
+    /// The flags of each part.
+    flags: [Vec<String>; 3],
+    programs: TidbPrograms,
+    pd_port: u16,
+    client: SqlClient,
+    _folder: TempDir,
+}
+
+impl TidbCluster {
+    /// Starts PD and TiKV. If TiDB `sends_binlogs`, it needs a pump. So the caller starts it later, with [`Self::start`].
+    ///
+    /// # Errors
+    /// When a server does not start.
+    pub fn without_tidb(programs: &TidbPrograms, sends_binlogs: bool) -> anyhow::Result<Self> {
+        let folder = tempfile::tempdir()?;
+        let config = |name: &str, text: &str| -> anyhow::Result<String> {
+            let path = folder.path().join(format!("{name}.toml"));
+            fs::write(&path, text)?;
+            Ok(format!("--config={}", path.display()))
+        };
+        let data_dir = |name: &str| format!("--data-dir={}", folder.path().join(name).display());
+        let (pd_port, sql_port) = (free_port(), free_port());
+        let pd = vec![
+            config("pd", PD_CONFIG)?,
+            data_dir("pd"),
+            "--name=pd".to_owned(),
+            format!("--client-urls=http://127.0.0.1:{pd_port}"),
+            format!("--peer-urls=http://127.0.0.1:{}", free_port()),
+        ];
+        let tikv = vec![
+            config("tikv", TIKV_CONFIG)?,
+            data_dir("tikv"),
+            format!("--pd-endpoints=127.0.0.1:{pd_port}"),
+            format!("--addr=127.0.0.1:{}", free_port()),
+            format!("--status-addr=127.0.0.1:{}", free_port()),
+        ];
+        let binlog = if sends_binlogs { "[binlog]\nenable = true\n" } else { "" };
+        let tidb = vec![
+            config("tidb", &format!("{TIDB_CONFIG}{binlog}"))?,
+            "--store=tikv".to_owned(),
+            format!("--path=127.0.0.1:{pd_port}"),
+            "--host=127.0.0.1".to_owned(),
+            "--advertise-address=127.0.0.1".to_owned(),
+            "--status-host=127.0.0.1".to_owned(),
+            "--socket=socket".to_owned(),
+            format!("-P={sql_port}"),
+            format!("--status={}", free_port()),
+        ];
+        let mut cluster = TidbCluster {
+            processes: [None, None, None],
+            flags: [pd, tikv, tidb],
+            programs: programs.clone(),
+            pd_port,
+            client: SqlClient::new(sql_port),
+            _folder: folder,
+        };
+        cluster.start(TidbPart::Pd)?;
+        cluster.start(TidbPart::Tikv)?;
+        Ok(cluster)
+    }
+
+    /// Starts a server with its existing data, and waits until it serves. If it runs, it is killed first.
+    ///
+    /// # Errors
+    /// When the server does not start.
+    pub fn start(&mut self, part: TidbPart) -> anyhow::Result<()> {
+        self.kill9(part);
+        let name = ["pd-server", "tikv-server", "tidb-server"][part as usize];
+        let mut process = Process::start(self.programs.dir.join(name), &self.flags[part as usize])?;
+        match part {
+            TidbPart::Pd => process.wait_for_output("leader is ready to serve", START_TIMEOUT)?,
+            TidbPart::Tikv => process.wait_for_output("TiKV is ready to serve", START_TIMEOUT)?,
+            TidbPart::Tidb => {
+                process.wait_for_port(self.client.port(), START_TIMEOUT)?;
+                // The tests compare with old snapshots.
+                self.client.sql("SET GLOBAL tidb_gc_life_time = '24h'")?;
+                // TiDB refuses snapshots and FLASHBACK until its GC has saved a safe point.
+                let saved = "SELECT 1 FROM mysql.tidb WHERE variable_name = 'tikv_gc_safe_point'";
+                let has_safe_point = |_: &Process| self.client.sql(saved).is_ok_and(|rows| !rows.is_empty());
+                process.wait_for(START_TIMEOUT, "safe point of GC", has_safe_point)?;
+            }
+        }
+        self.processes[part as usize] = Some(process);
+        Ok(())
+    }
+
+    /// Kills a server, like a crash.
+    pub fn kill9(&mut self, part: TidbPart) {
+        self.processes[part as usize] = None;
+    }
+
+    /// `HOST:PORT` of PD.
+    pub fn pd_address(&self) -> String {
+        format!("127.0.0.1:{}", self.pd_port)
+    }
+
+    /// The URL of PD, for `-pd-urls`.
+    pub fn pd_url(&self) -> String {
+        format!("http://{}", self.pd_address())
+    }
+
+    /// A client of TiDB.
+    pub fn client(&self) -> SqlClient {
+        self.client
+    }
+
+    /// A timestamp above that of every transaction that has committed.
+    ///
+    /// # Errors
+    /// When TiDB does not answer.
+    pub fn now(&self) -> anyhow::Result<Ts> {
+        let answer = self.client.sql("BEGIN; SELECT @@tidb_current_ts; ROLLBACK")?;
+        let ts: u64 = answer.trim().parse().with_context(|| format!("{answer:?} is no timestamp"))?;
+        ensure!(ts > 0, "TiDB has begun no transaction");
+        Ok(Ts::new(ts))
+    }
+
+    /// Runs Dumpling or BR, and returns its output.
+    ///
+    /// # Errors
+    /// When the program fails.
+    pub fn run_tool(program: &Path, args: &[String]) -> anyhow::Result<String> {
+        let mut process = Process::start(program, args)?;
+        let status = process.wait(START_TIMEOUT)?;
+        ensure!(status.success(), "{} ended with {status}:\n{}", program.display(), process.output());
+        Ok(process.output())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn versions_are_compared_as_numbers() {
+        let version = |text: &str| text.parse::<TidbVersion>().unwrap();
+        assert_eq!(version(" v8.5.3-pre"), TidbVersion(8, 5));
+        assert!(version("6.5") < version("v6.7.0-alpha") && version("9.0") < version("10.0"));
+        assert!("None".parse::<TidbVersion>().is_err());
+    }
+}
