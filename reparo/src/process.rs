@@ -18,6 +18,7 @@ use crate::look::{LookSummary, bytes_text};
 use crate::programs::PROGRAM;
 use crate::report_json::{activity_json, check_json};
 use crate::report_output::ReportOutput;
+use crate::restore::without_stop::allow_if_harmless;
 use crate::settings::{LogSettings, Task};
 use crate::summary::Summary;
 use crate::table_copy::{TableCopyReport, copy_tables_with_log};
@@ -42,7 +43,7 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
         Ok(loaded) => loaded,
         Err(exit) => return exit.report(LogTo::Stderr),
     };
-    match run(&task, &log) {
+    match run(command, task, &log) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             let _ = writeln!(std::io::stderr(), "reparo failed: {}", error_text(&error));
@@ -51,13 +52,16 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
     }
 }
 
-fn run(task: &Task, log: &LogSettings) -> anyhow::Result<()> {
+fn run(command: Command, mut task: Task, log: &LogSettings) -> anyhow::Result<()> {
     log.install()?;
     init_terminal_logging(&["binlog_reparo", "binlog_range"], &log.log_level, &log.log_file, LogTo::Stderr)?;
     tracing::info!(target: FILE_ONLY, version = version_text().lines().next().unwrap_or_default(), "Welcome to Reparo");
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     runtime.block_on(async {
-        match task {
+        if let (Command::Restore, Task::Restore(settings) | Task::Plan(settings)) = (command, &mut task) {
+            *settings = Box::pin(allow_if_harmless(settings)).await?;
+        }
+        match &task {
             Task::CopyTables(settings) => {
                 let mut actions = ActionLog::new((!settings.dry_run).then_some(&settings.destination));
                 let result = Box::pin(copy_tables_with_log(settings, shutdown(), &mut actions)).await;
@@ -69,6 +73,7 @@ fn run(task: &Task, log: &LogSettings) -> anyhow::Result<()> {
                 writeln!(std::io::stderr(), "{report}")?;
             }
             Task::Restore(settings) => {
+                settings.check_stop()?;
                 flashback::announce(&settings.range, settings.range.bounds.through).await;
                 let mut actions = ActionLog::new(settings.database());
                 let result = Box::pin(load_and_restore(settings, shutdown(), &mut actions)).await;

@@ -195,7 +195,10 @@ impl Task {
                 if command == Command::Plan || flags.dry_run {
                     Task::Plan(settings)
                 } else {
-                    settings.check_stop()?;
+                    // Without a command, it depends on the destination whether a stop is needed.
+                    if command == Command::RestoreWithBackup {
+                        settings.check_stop()?;
+                    }
                     Task::Restore(settings)
                 }
             }

@@ -135,7 +135,8 @@ fn contradictions_are_refused_in_words() {
     assert!(refused(&[pump, "-c=0"]).contains("at least 1"));
     assert!(refused(&[pump, "-table=t"]).contains("DB.TABLE"));
     assert!(refused(&[pump, "-continue"]).contains("needs a database"));
-    assert!(refused(&[pump, "-dest-type=sqlite", "-dest-path=f"]).contains("needs a stop"));
+    let endless = refusal(Command::RestoreWithBackup, &[pump, "-dest-type=sqlite", "-dest-path=f"]);
+    assert!(endless.contains("needs a stop"), "{endless}");
 }
 
 #[test]

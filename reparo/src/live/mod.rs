@@ -182,7 +182,11 @@ impl LiveDataCheck {
     }
 }
 
-async fn read_tables(session: &mut Session, filter: &TableFilter) -> Result<BTreeSet<String>, SinkError> {
+/// The tables of the destination that the filter selects, formatted by [`lowercase_name`].
+pub(crate) async fn read_tables(
+    session: &mut Session,
+    filter: &TableFilter,
+) -> Result<BTreeSet<String>, SinkError> {
     if session.is_sqlite() {
         let rows = session.fetch_texts("SELECT name FROM sqlite_master WHERE type = 'table'").await?;
         let names = rows.into_iter().flatten().flatten().map(|name| name.to_lowercase());

@@ -15,3 +15,4 @@ pub(crate) mod settings;
 mod sink_queue;
 pub(crate) mod state;
 pub(crate) mod table;
+pub(crate) mod without_stop;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use binlog_range::CheckedRange;
+use binlog_range::{CheckedRange, RangeFeed};
 use binlog_sink::{Destination, RecycleBin, Sink, SinkOptions};
 use binlog_types::{CommitTs, Range, SchemaVersion};
 
@@ -206,15 +206,27 @@ async fn open_sink(
     Sink::open(destination, options).await.map_err(|source| Error::Sink { position, source })
 }
 
+/// Parts of an [`identity`].
+const NO_STOP: &str = "what there is";
+const REPLAY: &str = ", change by change";
+
+/// Whether an earlier restore read the same source and the same tables. Its range and its method may differ.
+pub(crate) fn has_same_selection(last: &RestoreRow, settings: &RestoreSettings, feed: &RangeFeed) -> bool {
+    let range = last.identity.strip_prefix(&format!("{}, after ", feed.source_name()));
+    let Some((_, stop)) = range.and_then(|range| range.split_once(", through ")) else { return false };
+    let tables = stop.strip_prefix(NO_STOP).unwrap_or(stop.trim_start_matches(|c: char| c.is_ascii_digit()));
+    tables.strip_suffix(REPLAY).unwrap_or(tables) == without_backslashes(&settings.tables_text)
+}
+
 /// Describes a restore. The same command gives the same text, so an interrupted restore can resume.
 fn identity(settings: &RestoreSettings, range: &CheckedRange) -> String {
     let after = range.requested_range.after;
-    let through = range.stop.map_or("what there is".to_owned(), |through| through.to_string());
+    let through = range.stop.map_or(NO_STOP.to_owned(), |through| through.to_string());
     let source = range.feed.source_name();
     // Include the write method: replay and net changes leave different intermediate states, so one cannot resume the
     // other.
     let is_replay = !settings.writes_net_changes() && !settings.range.source.is_files();
-    let method = if is_replay { ", change by change" } else { "" };
+    let method = if is_replay { REPLAY } else { "" };
     // Compare the text in the form in which it is saved.
     without_backslashes(&format!(
         "{source}, after {after}, through {through}{}{method}",

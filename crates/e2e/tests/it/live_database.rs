@@ -49,7 +49,7 @@ async fn a_restore_does_not_overwrite_newer_rows() {
     let with = |more: &[&'static str]| [&source[..], &[&stop], more].concat();
 
     // Without an end, the restore would repeat the mistake that it should repair.
-    let endless = reparo.run(None, &source).unwrap_err();
+    let endless = reparo.run(Some("restore"), &source).unwrap_err();
     assert!(endless.contains("needs a stop") && endless.contains("-before latest"), "{endless}");
     let planned = reparo.run(Some("plan"), &source).unwrap_err();
     assert!(planned.contains("A RESTORE WOULD BE REFUSED") && planned.contains("needs a stop"), "{planned}");
