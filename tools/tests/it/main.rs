@@ -7,6 +7,7 @@ mod console;
 mod database_version;
 mod doctor;
 mod playground;
+mod released_library;
 mod verify;
 
 use std::io::PipeWriter;
