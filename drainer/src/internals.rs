@@ -1,3 +1,5 @@
 //! The parts without I/O that `crates/simulation` runs. Nothing else may use them from here.
+//!
+//! This module is internal: its items may change in any release.
 
 pub use crate::position::Position;

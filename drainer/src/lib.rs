@@ -1,5 +1,7 @@
 //! The drainer: replicates the merged stream of all pumps into a database, into binlog files, or to Kafka.
 //!
+//! This crate is internal: its items may change in any release.
+//!
 //! ```text
 //! registry ──► pump_discovery ──pumps──► fetch ──batches of events──► apply ──► sink
 //!    ▲                                                                  │

@@ -1,5 +1,7 @@
 //! The pump: stores the binlogs that TiDB writes, and serves them in order of commit_ts.
 //!
+//! This crate is internal: its items may change in any release.
+//!
 //! ```text
 //! TiDB ──WriteBinlog──► grpc ──► store_writer ──batches──► storage
 //! TiKV ──change feed──► capture ─────────────────────────► storage

@@ -1,4 +1,6 @@
 //! The parts without I/O that `crates/simulation` runs. Nothing else may use them from here.
+//!
+//! This module is internal: its items may change in any release.
 
 pub use crate::format::location::{MarkerLocation, PrewriteLocation};
 pub use crate::pairing::Pairing;

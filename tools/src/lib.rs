@@ -1,5 +1,7 @@
 //! `tools`: shows what pumps and their stores hold, and plays a demo on one machine.
 //!
+//! This crate is internal: its items may change in any release.
+//!
 //! - [`dump`]: prints the records of a range;
 //! - [`stat`]: shows what each pump holds;
 //! - [`verify`]: checks stores for corrupt and missing binlogs;

@@ -1,5 +1,7 @@
 //! The arbiter: applies the Kafka topic of a drainer to MySQL, MariaDB, TiDB or SQLite.
 //!
+//! This crate is internal: its items may change in any release.
+//!
 //! ```text
 //! topic ──► reader ──batches of events──► apply ──► sink ──► destination: tables, checkpoint, bookmark
 //! ```

@@ -1,6 +1,8 @@
 //! Reads and writes the binlog files of the drainer's destination `file`. The format is that of the original, the Go
 //! version.
 //!
+//! This crate is internal: its items may change in any release.
+//!
 //! ```text
 //! DIR/binlog-0000000000000000-20190101010101      record record record …
 //!     binlog-0000000000000001-20190101020202

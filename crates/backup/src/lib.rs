@@ -1,6 +1,8 @@
 //! Reads full backups: those of Dumpling, mydumper and `reparo backup`, and the metadata of BR. Writes nothing.
 //! A backup can be in a bucket: each path may be a URL.
 //!
+//! This crate is internal: its items may change in any release.
+//!
 //! - [`Backup`]: the position of a backup, and how to load it. Start here.
 //! - [`BackupFiles`]: the databases and tables of a directory, with their files.
 //! - [`BatchReader`]: reads the rows of a file as SQL, in batches. It never has more than one batch in memory.

@@ -1,5 +1,7 @@
 //! Reads and writes objects in S3, or in a store with the same protocol.
 //!
+//! This crate is internal: its items may change in any release.
+//!
 //! - [`BucketUrl`] names a prefix, and says how to reach it.
 //! - [`Bucket`] lists, reads and creates the objects under a prefix. An object never changes.
 //! - [`ObjectReader`] and [`ObjectWriter`] stream an object of any size.

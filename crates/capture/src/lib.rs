@@ -1,5 +1,7 @@
 //! Reads the changes of a TiDB cluster from TiKV's change feed, and makes records of them.
 //!
+//! This crate is internal: its items may change in any release.
+//!
 //! [`Capture`] returns the records in batches, and [`BatchWriter`] stores them. A capture has three parts:
 //!
 //! - [`ChangeFeed`] turns TiKV's messages into committed changes, in order. `coverage` decides which regions to

@@ -1,6 +1,8 @@
 //! The parts that all programs share: settings, log, signals, addresses, TLS for servers, access
 //! control of HTTP endpoints, metrics of the process, and locks of data directories.
 //!
+//! This crate is internal: its items may change in any release.
+//!
 //! Each [`Program`] has one table of settings ([`Flag`]s in [`Group`]s). The table defines the command line,
 //! configuration keys, environment variables, help, manual page, shell completions and `docs/configuration.md`.
 //! [`Program::load`] reads the settings into the program's own `Config`. The command line overrides the environment,

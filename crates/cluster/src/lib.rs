@@ -1,6 +1,8 @@
 //! Clients of PD, TiKV and etcd, the registry of pumps and drainers, and the embedded cluster, which replaces
 //! PD on one machine.
 //!
+//! This crate is internal: its items may change in any release.
+//!
 //! - [`PdClient`]: the cluster's id, timestamps, regions, service safe points;
 //! - [`TikvClient`]: TiDB's schema, and the outcome of transactions;
 //! - [`SchemaFollower`]: follows TiDB's schema history in TiKV;

@@ -1,5 +1,7 @@
 //! `binlogctl console`: web pages that find an accident and take it back.
 //!
+//! This crate is internal: its items may change in any release.
+//!
 //! The console reads no binlogs itself. A page turns its address into the flags of a reparo command, runs the command
 //! through reparo's library, and shows the result. It writes to no database.
 //!

@@ -1,5 +1,7 @@
 //! A pump's history: the records in its store, and the older ones in its archive.
 //!
+//! This crate is internal: its items may change in any release.
+//!
 //! The archive is a folder in a bucket. The pump uploads its records there, one *segment* after another.
 //!
 //! - [`Archiver`] writes the archive.

@@ -1,6 +1,8 @@
 //! The index of a store. It divides the log into *blocks*, and records which tables and rows each block
 //! changes, so that readers can skip irrelevant blocks.
 //!
+//! This crate is internal: its items may change in any release.
+//!
 //! - [`Indexer`] builds the index from the records below the watermark.
 //! - [`SelectiveScan`] reads the records that match a [`Selection`], and skips blocks that cannot contain any.
 //! - [`RowKey`] names a row by its key.

@@ -1,5 +1,7 @@
 //! Connects to Kafka through librdkafka.
 //!
+//! This crate is internal: its items may change in any release.
+//!
 //! - [`ClientSettings`] say how to reach the brokers: addresses, TLS, and any other property of librdkafka.
 //! - [`Producer`] writes messages in order, and tells which are acknowledged.
 //! - `Consumer` reads a topic.

@@ -1,5 +1,7 @@
 //! What a pump or a drainer reports about itself: its web page, and the metrics for alerts.
 //!
+//! This crate is internal: its items may change in any release.
+//!
 //! A node makes a [`Report`] from what it has in memory. [`Report::page`] and [`Report::metrics`] show it. A
 //! [`Sample`] reads in the background whatever can block: the store, the disk, the registry.
 //!

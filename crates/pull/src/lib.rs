@@ -1,5 +1,7 @@
 //! Reads the binlogs of one or several pumps as one ordered stream, of records or of decoded events.
 //!
+//! This crate is internal: its items may change in any release.
+//!
 //! ```text
 //! pump A ── task ──► inbox ─┐
 //! pump B ── task ──► inbox ─┼► Merge ──► MergedStream ──► Interpreter + filter ──► EventStream

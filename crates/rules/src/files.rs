@@ -27,16 +27,41 @@ fn only_the_store_names_the_rocksdb_crate() {
 const MAX_LINES: usize = 500;
 /// The reference of all settings. Its tables are generated.
 const GENERATED: &str = "docs/configuration.md";
+/// What earlier releases had.
+const FROZEN: &str = "testdata/released/";
 
 #[test]
 fn no_file_is_too_long() {
     let sources = ["rs", "proto", "md"].into_iter().flat_map(sources::with_extension);
     let lines = |text: &str| text.lines().count();
-    let long = sources.filter(|source| source.path != GENERATED && lines(&source.text) > MAX_LINES);
+    let long = sources.filter(|source| lines(&source.text) > MAX_LINES);
+    let long = long.filter(|source| source.path != GENERATED && !source.path.starts_with(FROZEN));
     let long: Vec<String> = long.map(|s| format!("{} ({} lines)", s.path, lines(&s.text))).collect();
     assert!(
         long.is_empty(),
         "these files have more than {MAX_LINES} lines; split each by what it contains: {}",
         long.join(", ")
     );
+}
+
+/// The folders of the crates whose public items stay compatible.
+const LIBRARY: [&str; 7] =
+    ["storage", "crates/range", "crates/render", "crates/catalog", "crates/types", "crates/proto", "reparo"];
+
+#[test]
+fn all_but_the_library_says_that_it_is_internal() {
+    for source in sources::with_extension("rs") {
+        let is_internal = match source.path.strip_suffix("/src/lib.rs") {
+            Some("fuzz") => continue,
+            Some(folder) => !LIBRARY.contains(&folder),
+            None if source.path.ends_with("/internals.rs") => true,
+            None => continue,
+        };
+        let says_so = source.text.lines().take(6).any(|line| line.contains(" is internal: "));
+        assert_eq!(
+            says_so, is_internal,
+            "the first lines of {} must say whether it is internal",
+            source.path
+        );
+    }
 }

@@ -1,4 +1,6 @@
 //! Checks the repository's own rules. The tests only read files and `cargo metadata`, so they take a second.
+//!
+//! This crate is internal: its items may change in any release.
 
 #[cfg(test)]
 mod dependencies;

@@ -1,6 +1,8 @@
 //! Converts between events and *secondary binlogs*: the messages that the original, the Go version, writes to its relay
 //! log and to Kafka. Opens no files.
 //!
+//! This crate is internal: its items may change in any release.
+//!
 //! A message has the rows of a transaction, with the names, types and keys of their tables, or the text of a DDL. Those
 //! of our relay log also have *details*, in fields that the original ignores. With them, a message gives back the same event.
 //!

@@ -1,5 +1,7 @@
 //! Runs the parts without I/O together, under random faults and in simulated time.
 //!
+//! This crate is internal: its items may change in any release.
+//!
 //! ```text
 //! binlogs: TiDB ──► pumps ───────┐            ┌─► drainer ──► destination
 //!                                ├─► reader ──┤

@@ -1,6 +1,8 @@
 //! Applies transactions and schema changes to a database or to binlog files, with exactly-once semantics. Also
 //! writes them to Kafka, where a crash repeats messages.
 //!
+//! This crate is internal: its items may change in any release.
+//!
 //! A [`Sink`] takes the events of the stream in order. It does not read or filter binlogs.
 //!
 //! - Rows of a table with a key are reduced to their net changes: each row is deleted, or *put* (inserted or

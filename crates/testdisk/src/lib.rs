@@ -1,5 +1,7 @@
 //! Disks with faults, for tests. Only tests use this crate, so its code may panic.
 //!
+//! This crate is internal: its items may change in any release.
+//!
 //! - [`Disk`] loses what was not synced, and lets syncs hang or fail.
 //! - [`SmallDisk`] is a real file system that can be full.
 //! - [`flip_bit`] damages a file.

@@ -1,5 +1,7 @@
 //! Writes the binlogs of a small bank to the pumps of an embedded cluster, as TiDB would.
 //!
+//! This crate is internal: its items may change in any release.
+//!
 //! The bank has three tables: accounts (with an integer key), transfers (with an auto-increment key) and
 //! audit (keyless, with duplicate rows). Several sessions write to all pumps at once, in TiDB's order: the
 //! prewrite binlog, the commit timestamp, the commit binlog. Some transactions roll back.
