@@ -85,6 +85,9 @@ pub struct Config {
     /// How far the capture may fall behind while it holds back TiKV's GC, as a duration.
     #[serde(deserialize_with = "text_or_number")]
     pub capture_gc_ttl: String,
+    /// How long a lock must have been expired before the pump rolls its transaction back, as a duration.
+    #[serde(deserialize_with = "text_or_number")]
+    pub rollback_after: String,
     /// The interval between updates of this pump's entry in the registry, in seconds.
     pub heartbeat_interval: i64,
     /// How long to keep binlogs: a number of days, or a duration.
@@ -157,6 +160,7 @@ impl Default for Config {
             capture: false,
             capture_after: String::new(),
             capture_gc_ttl: "24h".to_owned(),
+            rollback_after: format!("{}s", binlog_cluster::ROLLBACK_AFTER.as_secs()),
             heartbeat_interval: 2,
             gc: "7".to_owned(),
             gc_hard_cap: String::new(),
@@ -204,6 +208,7 @@ pub(crate) struct Settings {
     pub(crate) purged_pull: PurgedPull,
     /// How long a closing pump waits for drainers. None: no limit.
     pub(crate) drain_timeout: Option<Duration>,
+    pub(crate) rollback_after: Duration,
     /// The operator accepts the loss of the binlogs, up to this commit_ts, of an earlier pump with the same name.
     pub(crate) accepted_loss: Option<CommitTs>,
     pub(crate) service_threads: usize,
@@ -222,6 +227,14 @@ pub(crate) struct Settings {
 }
 
 impl Config {
+    fn rollback_after(&self) -> Result<Duration, String> {
+        // The other durations take a number for days.
+        match self.rollback_after.trim().parse::<u64>() {
+            Ok(number) => Err(format!("add a unit, such as {number}s")),
+            Err(_) => parse_retention(&self.rollback_after).map_err(|error| error.to_string()),
+        }
+    }
+
     /// Runs the same checks as pump startup.
     ///
     /// # Errors
@@ -322,6 +335,7 @@ impl Config {
                 .map_err(invalid)?,
             purged_pull: self.purged_pull,
             drain_timeout,
+            rollback_after: self.rollback_after().map_err(|why| invalid(format!("rollback-after: {why}")))?,
             accepted_loss,
             service_threads: service_threads(self.service_threads)?,
             fake_binlog_interval: positive_seconds("fake-binlog-interval", self.gen_binlog_interval)?,

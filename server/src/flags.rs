@@ -55,6 +55,12 @@ const CLUSTER: Group = Group::new(
         )
         .default("2"),
         Flag::text(
+            "rollback-after",
+            "DURATION",
+            "Roll back a transaction whose lock has been expired for this long. Until then, its TiDB may be alive, and readers wait. A shorter time can make a slow COMMIT fail.",
+        )
+        .default("200s"),
+        Flag::text(
             "accept-loss",
             "COMMIT_TS",
             "Start although another pump of this name had binlogs that are lost. Copy the commit_ts from the error message. The pump records the loss as a gap.",

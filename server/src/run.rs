@@ -161,7 +161,7 @@ async fn start_unless_shutdown(config: Config, shutdown: impl Future<Output = ()
         registry: cluster_access.registry,
         registry_copy,
         time,
-        outcomes: cluster_access.pd.clone().map(OutcomeClient::new),
+        outcomes: cluster_access.pd.clone().map(|pd| OutcomeClient::new(pd, settings.rollback_after)),
         run_time: Mutex::new(run_time),
         watermark: WatermarkNotifier::new(&store),
         schema: SchemaNotifier::new(&store, clock.clone()),
@@ -247,7 +247,14 @@ async fn open_store_for_source(
     else {
         return Ok(store);
     };
-    let after = capture::start::first_position(capture, &store, &cluster_access.registry, pd).await?;
+    let after = capture::start::first_position(
+        capture,
+        settings.rollback_after,
+        &store,
+        &cluster_access.registry,
+        pd,
+    )
+    .await?;
     store.switch_to_capture(after).map_err(Error::store("prepare the store for the capture"))?;
     drop(store);
     open_store(data_dir, settings, options).await

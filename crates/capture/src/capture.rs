@@ -1,5 +1,7 @@
 //! The whole capture: from TiKV's change feed to batches of records.
 
+use std::time::Duration;
+
 use binlog_catalog::TableFilter;
 use binlog_catalog::meta::JOB_TABLE_ID;
 use binlog_cluster::{FollowError, PdClient, SchemaSnapshot, TikvClient};
@@ -23,16 +25,20 @@ pub struct Capture {
 }
 
 impl Capture {
-    /// Reads the schema at `after`, for a capture that begins there.
+    /// Reads the schema at `after`, for a capture that begins there. See [`Capture::with_rollback_after`].
     ///
     /// # Errors
     /// When PD or TiKV fails, or the schema is invalid.
-    pub async fn read_schema(pd: &PdClient, after: CommitTs) -> Result<SchemaSnapshot, Error> {
+    pub async fn read_schema(
+        pd: &PdClient,
+        after: CommitTs,
+        rollback_after: Duration,
+    ) -> Result<SchemaSnapshot, Error> {
         let tikv = TikvClient::new(pd.clone());
         let snapshot = match SchemaSnapshot::read(&tikv, after.ts()).await {
             // Nobody else may ever resolve the lock of a dead TiDB.
             Err(FollowError::Cluster(binlog_cluster::Error::KeyLocked { .. })) => {
-                resolve_locks(pd, &tikv, &KeyRange::of_schema(), after.ts()).await?;
+                resolve_locks(pd, &tikv, &KeyRange::of_schema(), after.ts(), rollback_after).await?;
                 SchemaSnapshot::read(&tikv, after.ts()).await
             }
             snapshot => snapshot,
@@ -52,6 +58,14 @@ impl Capture {
         limit: MemoryLimit,
     ) -> Result<Self, Error> {
         Ok(Self::with_schema(pd, Schema::new(snapshot, None)?, snapshot.ts.into(), ranges, limit))
+    }
+
+    /// Sets how long a lock must have been expired before the capture rolls its transaction back. The default is
+    /// [`ROLLBACK_AFTER`](binlog_cluster::ROLLBACK_AFTER).
+    #[must_use]
+    pub fn with_rollback_after(mut self, rollback_after: Duration) -> Self {
+        self.subscriber.rollback_after = rollback_after;
+        self
     }
 
     fn with_schema(

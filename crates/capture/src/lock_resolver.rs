@@ -1,16 +1,18 @@
 //! Ends the transactions of dead TiDB servers. [`LockResolution`] decides; this file asks TiKV.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use binlog_cluster::{CheckTxnStatus, Error, PdClient, SecondaryLocks, TikvClient, TxnStatus};
 use binlog_proto::kvrpcpb::{LockInfo, Op};
 use binlog_types::{CommitTs, StartTs, Ts};
+use bytes::Bytes;
 
 use crate::key_range::KeyRange;
 use crate::locks::{AsyncCommit, Lock, LockResolution, Outcome, PrimaryStatus, Question, SecondaryStatus};
 
-/// Resolves the locks in `range` of transactions that started at or before `through`, and have ended or expired.
-/// Returns true if it has met a transaction that may still commit. It stops there.
+/// Resolves the locks in `range` of transactions that started at or before `through`, and have ended, or expired
+/// `rollback_after` ago. Returns true if it has met a transaction that may still commit. It stops there.
 ///
 /// # Errors
 /// When PD or TiKV fails.
@@ -19,6 +21,7 @@ pub async fn resolve_locks(
     tikv: &TikvClient,
     range: &KeyRange,
     through: Ts,
+    rollback_after: Duration,
 ) -> Result<bool, Error> {
     let Some((start, end)) = range.decode() else { return Ok(false) };
     // TiKV refuses timestamps that PD has not handed out yet.
@@ -35,7 +38,7 @@ pub async fn resolve_locks(
         let mut any_alive = false;
         for (start_ts, lock) in transactions {
             let start_ts = StartTs::new(start_ts);
-            let commit_ts = match find_outcome(pd, tikv, start_ts, lock).await? {
+            let commit_ts = match find_outcome(pd, tikv, start_ts, lock, rollback_after).await? {
                 Outcome::Alive => {
                     any_alive = true;
                     continue;
@@ -58,17 +61,28 @@ async fn find_outcome(
     tikv: &TikvClient,
     start_ts: StartTs,
     lock: &LockInfo,
+    rollback_after: Duration,
 ) -> Result<Outcome, Error> {
-    let mut resolution =
-        LockResolution::new(Lock { start_ts, primary: lock.primary_lock.clone(), ttl_ms: lock.lock_ttl });
+    let mut resolution = LockResolution::new(
+        Lock { start_ts, primary: lock.primary_lock.clone(), ttl_ms: lock.lock_ttl },
+        rollback_after,
+    );
     loop {
         let outcome = match resolution.question().clone() {
             Question::Primary { rollback_if_not_exist, force_sync_commit } => {
                 let (primary, now) = (lock.primary_lock.to_vec(), pd.ts().await?);
-                let check =
-                    CheckTxnStatus { primary, start_ts, now, rollback_if_not_exist, force_sync_commit };
+                let check = CheckTxnStatus {
+                    primary,
+                    start_ts,
+                    now: resolution.expiry_time(now),
+                    rollback_if_not_exist,
+                    force_sync_commit,
+                };
                 let (status, async_lock) = tikv.check_primary_lock(&check).await?;
                 resolution.primary_checked(primary_status(status, async_lock), now)
+            }
+            Question::Prewrites(keys) => {
+                resolution.prewrites_checked(have_prewrites(tikv, &keys, start_ts).await?)
             }
             Question::Secondaries(keys) => {
                 let answers = tikv.check_secondary_locks(keys, start_ts).await?;
@@ -79,6 +93,19 @@ async fn find_outcome(
             return Ok(outcome);
         }
     }
+}
+
+/// Whether each key has a prewrite or an outcome of the transaction. Changes nothing.
+async fn have_prewrites(tikv: &TikvClient, keys: &[Bytes], start_ts: StartTs) -> Result<bool, Error> {
+    for key in keys {
+        let versions = tikv.mvcc_get_by_key(key).await?;
+        let own_lock = versions.lock.filter(|lock| lock.start_ts == start_ts.raw());
+        let is_prewritten = own_lock.is_some_and(|lock| lock.r#type != Op::PessimisticLock as i32);
+        if !is_prewritten && versions.writes.iter().all(|write| write.start_ts != start_ts.raw()) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 fn primary_status(status: TxnStatus, async_lock: Option<LockInfo>) -> PrimaryStatus {

@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_cluster::{PdClient, TikvClient};
+use binlog_cluster::{PdClient, ROLLBACK_AFTER, TikvClient};
 use binlog_proto::cdcpb::ChangeDataEvent;
 use binlog_types::CommitTs;
 use futures::StreamExt as _;
@@ -56,6 +56,8 @@ pub(crate) struct Subscriber {
     pub(crate) feed: ChangeFeed,
     /// All changes at or below this are in `feed`.
     pub(crate) resolved: CommitTs,
+    /// How long a lock must have been expired before its transaction is rolled back.
+    pub(crate) rollback_after: Duration,
     pd: PdClient,
     tikv: TikvClient,
     stores: HashMap<u64, Store>,
@@ -73,6 +75,7 @@ impl Subscriber {
         Subscriber {
             resolved: feed.resolved(),
             feed,
+            rollback_after: ROLLBACK_AFTER,
             tikv: TikvClient::new(pd.clone()),
             pd,
             stores: HashMap::new(),
@@ -157,8 +160,9 @@ impl Subscriber {
                 });
             }
             Action::ResolveLocks { region, range, through } => {
+                let rollback_after = self.rollback_after;
                 self.tasks.spawn(async move {
-                    let any_alive = resolve_locks(&pd, &tikv, &range, through).await;
+                    let any_alive = resolve_locks(&pd, &tikv, &range, through, rollback_after).await;
                     let _ = sender.send(Input::Locks { region, any_alive });
                 });
             }

@@ -39,5 +39,7 @@ pub use schema::{
     SchemaStorageError, compares_bytes,
 };
 pub use tidb_server::{BinlogStatus, TidbServer};
-pub use tikv::{CheckTxnStatus, KeyValue, SecondaryLocks, TikvClient, TxnStatus};
+pub use tikv::{
+    CheckTxnStatus, KeyValue, ROLLBACK_AFTER, SecondaryLocks, TikvClient, TxnStatus, expiry_time,
+};
 pub use tls::grpc_client_tls;

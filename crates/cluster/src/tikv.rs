@@ -20,7 +20,7 @@ use tonic::{Code, Response, Status};
 use tracing::debug;
 
 pub use self::locks::SecondaryLocks;
-pub use self::outcome::{CheckTxnStatus, TxnStatus};
+pub use self::outcome::{CheckTxnStatus, ROLLBACK_AFTER, TxnStatus, expiry_time};
 use self::regions::{Connection, RegionInfo, Regions};
 use crate::backoff::Backoff;
 use crate::error::hex;

@@ -68,14 +68,16 @@ async fn capture(
     let store = &context.store;
     let after = start_position(context, safe_point).await?;
     check_disk(context)?;
-    let snapshot = Capture::read_schema(pd, after).await?;
+    let rollback_after = context.settings.rollback_after;
+    let snapshot = Capture::read_schema(pd, after, rollback_after).await?;
     if safe_point.renew(store.stored_watermark(), after).await? > after {
         return Err(Failure::PassedByGc);
     }
     let mut writer = BatchWriter::begin(store.clone(), &snapshot)?;
     context.schema.notify_readers(store);
     let limit = MemoryLimit::new(context.settings.data_dir.clone());
-    let mut capture = Capture::new(pd.clone(), &snapshot, everything(), limit)?;
+    let mut capture =
+        Capture::new(pd.clone(), &snapshot, everything(), limit)?.with_rollback_after(rollback_after);
     drop(snapshot);
     tracing::info!(%after, time = utc(after.ts()), "capturing the changes from TiKV");
     let mut advanced_at = Instant::now();

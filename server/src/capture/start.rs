@@ -53,6 +53,7 @@ pub(crate) async fn check_source(captures: bool, store: &Store, registry: &Regis
 /// be read, so that a wrong certificate stops the start.
 pub(crate) async fn first_position(
     settings: CaptureSettings,
+    rollback_after: std::time::Duration,
     store: &Store,
     registry: &Registry,
     pd: &PdClient,
@@ -60,7 +61,7 @@ pub(crate) async fn first_position(
     let pd_error = || Error::cluster("cannot make TiKV keep old versions");
     check_stores(pd).await.map_err(Error::Capture)?;
     let now = CommitTs::from(pd.ts().await.map_err(pd_error())?);
-    Capture::read_schema(pd, now).await.map_err(Error::Capture)?;
+    Capture::read_schema(pd, now, rollback_after).await.map_err(Error::Capture)?;
     let wanted = match settings.after {
         Some(after) if after > now => {
             return Err(Error::Config(format!("capture-after is in the future: {}", utc(after.ts()))));

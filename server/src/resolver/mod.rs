@@ -2,7 +2,7 @@
 //!
 //! The resolver normally asks TiKV with `MvccGetByKey`, which changes nothing. It uses `CheckTxnStatus` in three cases:
 //!
-//! - The transaction is locked. TiKV rolls it back only if the lock has expired.
+//! - The transaction is locked. TiKV rolls it back only if the lock has been expired for `rollback-after`.
 //! - TiDB reported a rollback. TiKV confirms it, or shows that the transaction is still locked or has committed.
 //! - The transaction is so old that it will never lock its primary key. TiKV rolls it back.
 //!
@@ -113,7 +113,7 @@ impl Resolver {
                 return;
             }
             sleep(pause).await;
-            pause *= 2;
+            pause = (2 * pause).min(CHECK_INTERVAL);
         }
     }
 

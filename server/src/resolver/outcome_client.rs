@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_cluster::{CheckTxnStatus, Error, PdClient, TikvClient, TxnStatus};
+use binlog_cluster::{CheckTxnStatus, Error, PdClient, TikvClient, TxnStatus, expiry_time};
 use binlog_proto::kvrpcpb::{MvccInfo, Op};
 use binlog_storage::Unresolved;
 use binlog_types::{CommitTs, StartTs, Ts};
@@ -24,13 +24,16 @@ pub(crate) struct OutcomeClient {
     pub(crate) tikv: TikvClient,
     /// One permit for each rollback that TiKV is asked to confirm.
     pub(super) rollback_permits: Arc<Semaphore>,
+    /// How long a lock must have been expired before its transaction is rolled back.
+    rollback_after: Duration,
 }
 
 impl OutcomeClient {
-    pub(crate) fn new(pd: PdClient) -> Self {
+    pub(crate) fn new(pd: PdClient, rollback_after: Duration) -> Self {
         OutcomeClient {
             tikv: TikvClient::new(pd.clone()),
             pd,
+            rollback_after,
             rollback_permits: Arc::new(Semaphore::new(MAX_ROLLBACK_QUERIES)),
         }
     }
@@ -41,8 +44,8 @@ impl OutcomeClient {
         Ok(read_versions(&info, start_ts))
     }
 
-    /// Asks TiKV for the transaction's status. As a side effect, TiKV rolls back the transaction if its lock has
-    /// expired. With `rollback_if_not_exist`, TiKV also rolls back a transaction that has neither a lock nor an
+    /// Asks TiKV for the transaction's status. As a side effect, TiKV rolls back the transaction if its lock
+    /// expired `rollback_after` ago. With `rollback_if_not_exist`, TiKV also rolls back a transaction that has neither a lock nor an
     /// outcome. `now` must have been fetched from PD after the prewrite arrived.
     pub(super) async fn query_status(
         &self,
@@ -64,7 +67,7 @@ impl OutcomeClient {
             force_sync_commit: false,
             primary: key.to_vec(),
             start_ts,
-            now,
+            now: expiry_time(now, self.rollback_after),
             rollback_if_not_exist: rollback_if_not_exist && lost_through.is_none(),
         };
         let status = self.tikv.check_txn_status(&query).await?;
@@ -73,6 +76,12 @@ impl OutcomeClient {
                 self.lost_through(start_ts, watermark).await?
             }
             lost_through => lost_through,
+        };
+        let waits_ms = u64::try_from(self.rollback_after.as_millis()).unwrap_or(u64::MAX);
+        let status = match status {
+            // For the pump, the lock lasts that much longer.
+            TxnStatus::Locked { ttl_ms } => TxnStatus::Locked { ttl_ms: ttl_ms.saturating_add(waits_ms) },
+            other => other,
         };
         Ok(read_status(status, prewrite, now, lost_through))
     }
@@ -210,7 +219,20 @@ mod tests {
     }
 
     async fn outcomes(cluster: &FakeCluster) -> OutcomeClient {
-        OutcomeClient::new(PdClient::connect(&[cluster.url()], &TlsConfig::default()).await.unwrap())
+        let pd = PdClient::connect(&[cluster.url()], &TlsConfig::default()).await.unwrap();
+        OutcomeClient::new(pd, binlog_cluster::ROLLBACK_AFTER)
+    }
+
+    /// TiDB does not renew the lock while an optimistic COMMIT waits for another session.
+    #[tokio::test]
+    async fn an_expired_lock_is_left_alone_while_its_tidb_may_wait() {
+        let cluster = FakeCluster::without_etcd().unwrap();
+        let (outcomes, waiting) = (outcomes(&cluster).await, prewrite(at(1_000)));
+        cluster.set_txn("k", waiting.start_ts, Outcome::Locked { ttl_ms: 3_000 });
+        let ask =
+            async |now| outcomes.query_status(&waiting, b"k", CommitTs::ZERO, now, false).await.unwrap();
+        assert_eq!(ask(at(1_202)).await, OutcomeReply::Locked { ends_in: Duration::from_secs(1) });
+        assert_eq!(ask(at(1_203)).await, OutcomeReply::RolledBack);
     }
 
     /// A prewrite from before an outage that was longer than TiKV keeps outcomes.

@@ -50,6 +50,7 @@ pub(crate) fn config(root: &Root) -> Config {
         data_dir: root.data_dir(),
         service_threads: 2,
         gen_binlog_interval: 1,
+        rollback_after: "1s".to_owned(),
         ..Config::default()
     };
     config.storage.stop_write_at_available_space = binlog_types::ByteSize(0);

@@ -139,6 +139,10 @@ impl Coverage {
         let doing = match slowest.state {
             State::Planned { .. } => "is not subscribed yet",
             State::Scanning => "is being scanned for older changes",
+            State::Live if slowest.has_open_transaction => {
+                "has the lock of a transaction that may still commit. If its TiDB is dead, the transaction is rolled back \
+                 when the lock has been expired for `rollback-after`"
+            }
             State::Live => "probably has an open transaction",
         };
         format!("region {} on store {}, which {doing}", slowest.region.id, slowest.region.store)
@@ -174,6 +178,7 @@ impl Coverage {
             failures: waiting.failures,
             alive_at: at,
             locks: LockCheck::Due { at },
+            has_open_transaction: false,
             region,
         };
         self.subscriptions.insert(subscription.region.id, subscription);
@@ -202,6 +207,7 @@ impl Coverage {
         {
             subscription.resolved = resolved;
             subscription.failures = 0;
+            subscription.has_open_transaction = false;
             subscription.alive_at = now;
             if subscription.locks != LockCheck::Running {
                 subscription.locks = LockCheck::Due { at: now + LOCK_AGE };
@@ -213,6 +219,7 @@ impl Coverage {
     pub(crate) fn locks_resolved(&mut self, region: u64, any_alive: bool, now: Duration) {
         if let Some(subscription) = self.subscriptions.get_mut(&region) {
             subscription.locks = LockCheck::Due { at: now + LOCK_PAUSE };
+            subscription.has_open_transaction = any_alive;
             if any_alive {
                 subscription.alive_at = now;
             }

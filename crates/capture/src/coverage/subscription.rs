@@ -59,6 +59,8 @@ pub(super) struct Subscription {
     /// The last time when TiKV has shown that the subscription works.
     pub(super) alive_at: Duration,
     pub(super) locks: LockCheck,
+    /// The last look for locks has found a transaction that may still commit, and `resolved` has not advanced since.
+    pub(super) has_open_transaction: bool,
 }
 
 /// When to look for locks that hold back the resolved timestamp.

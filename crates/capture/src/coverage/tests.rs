@@ -140,6 +140,7 @@ fn a_silent_region_is_searched_for_locks_and_then_subscribed_again() {
     assert!(is_lock_check(&actions(&mut coverage, seconds(4))));
     assert_eq!(actions(&mut coverage, seconds(30)), [], "the check still runs");
     coverage.locks_resolved(1, true, seconds(30));
+    assert!(coverage.waits_for().contains("may still commit"), "{}", coverage.waits_for());
     assert!(is_lock_check(&actions(&mut coverage, seconds(40))));
     coverage.locks_resolved(1, false, seconds(41));
     assert!(is_lock_check(&actions(&mut coverage, seconds(89))));

@@ -5,18 +5,22 @@
 //!
 //! The primary key decides:
 //!
-//! - Usually, the transaction has committed if its primary key has. If the primary key's lock has expired, TiKV rolls
-//!   the transaction back.
+//! - Usually, the transaction has committed if its primary key has. If the primary key's lock expired long enough ago,
+//!   TiKV rolls the transaction back.
 //! - With async commit, the transaction has committed as soon as all its keys have a prewrite. So all of them are checked.
-//!   TiKV then makes sure that no missing prewrite can still succeed.
+//!   TiKV then makes sure that no missing prewrite can still succeed, so an earlier check only reads.
 //!
-//! **Invariant:** a transaction whose lock has not expired is left alone.
+//! **Invariant:** no transaction is rolled back until its lock has been expired for `rollback_after`. A living TiDB may
+//! still commit it: see [`ROLLBACK_AFTER`](binlog_cluster::ROLLBACK_AFTER).
 //!
 //! Pessimistic locks do not hold back the resolved timestamp. Do not pass them here.
 
 #[cfg(test)]
 mod tests;
 
+use std::time::Duration;
+
+use binlog_cluster::expiry_time;
 use binlog_types::{CommitTs, StartTs, Ts};
 use bytes::Bytes;
 
@@ -34,7 +38,7 @@ pub struct Lock {
 /// What to ask TiKV.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Question {
-    /// `KvCheckTxnStatus` for the primary key, with `caller_start_ts` 0 and `current_ts` of the oracle. Pass the answer to
+    /// `KvCheckTxnStatus` for the primary key, with the `current_ts` of [`LockResolution::expiry_time`]. Pass the answer to
     /// [`LockResolution::primary_checked`].
     Primary {
         /// Roll the transaction back if the primary key has neither a lock nor an outcome.
@@ -42,6 +46,9 @@ pub enum Question {
         /// Treat an async commit like any other transaction.
         force_sync_commit: bool,
     },
+    /// Read whether each of these keys has a prewrite or an outcome of the transaction. Pass the answer to
+    /// [`LockResolution::prewrites_checked`].
+    Prewrites(Vec<Bytes>),
     /// `KvCheckSecondaryLocks` for these keys. Pass the answers of all regions to
     /// [`LockResolution::secondaries_checked`].
     Secondaries(Vec<Bytes>),
@@ -105,13 +112,19 @@ pub struct LockResolution {
     lock: Lock,
     question: Question,
     min_commit_ts: CommitTs,
+    rollback_after: Duration,
 }
 
 impl LockResolution {
     /// Starts with a lock that was found.
-    pub fn new(lock: Lock) -> Self {
+    pub fn new(lock: Lock, rollback_after: Duration) -> Self {
         let question = Question::Primary { rollback_if_not_exist: false, force_sync_commit: false };
-        LockResolution { lock, question, min_commit_ts: CommitTs::ZERO }
+        LockResolution { lock, question, min_commit_ts: CommitTs::ZERO, rollback_after }
+    }
+
+    /// A transaction may be rolled back at `now` if its lock had expired at this time.
+    pub fn expiry_time(&self, now: Ts) -> Ts {
+        expiry_time(now, self.rollback_after)
     }
 
     /// What to ask next.
@@ -119,7 +132,7 @@ impl LockResolution {
         &self.question
     }
 
-    /// Takes the answer to [`Question::Primary`]. `now` is the timestamp that the question contained. `None`: there is
+    /// Takes the answer to [`Question::Primary`]. `now` is the oracle's time at the question. `None`: there is
     /// another question.
     pub fn primary_checked(&mut self, status: PrimaryStatus, now: Ts) -> Option<Outcome> {
         let Question::Primary { force_sync_commit, .. } = self.question else { return Some(Outcome::Alive) };
@@ -131,16 +144,31 @@ impl LockResolution {
                 if !force_sync_commit && self.has_expired(ttl_ms, now) =>
             {
                 self.min_commit_ts = async_commit.min_commit_ts;
-                self.question = Question::Secondaries(async_commit.secondaries);
+                self.question = match self.has_expired(ttl_ms, self.expiry_time(now)) {
+                    true => Question::Secondaries(async_commit.secondaries),
+                    false => Question::Prewrites(async_commit.secondaries),
+                };
             }
             PrimaryStatus::Locked { .. } => return Some(Outcome::Alive),
             // The transaction may still be about to lock its primary key.
-            PrimaryStatus::NotFound if !self.has_expired(self.lock.ttl_ms, now) => {
+            PrimaryStatus::NotFound if !self.has_expired(self.lock.ttl_ms, self.expiry_time(now)) => {
                 return Some(Outcome::Alive);
             }
             PrimaryStatus::NotFound => {
                 self.question = Question::Primary { rollback_if_not_exist: true, force_sync_commit };
             }
+        }
+        None
+    }
+
+    /// Takes the answer to [`Question::Prewrites`]. `None`: there is another question.
+    pub fn prewrites_checked(&mut self, all_exist: bool) -> Option<Outcome> {
+        match &mut self.question {
+            // A prewrite or an outcome never disappears, so the next question can roll nothing back.
+            Question::Prewrites(keys) if all_exist => {
+                self.question = Question::Secondaries(std::mem::take(keys))
+            }
+            _ => return Some(Outcome::Alive),
         }
         None
     }

@@ -1,6 +1,8 @@
 //! A transaction and several resolvers, whose steps are mixed at random. Whatever happens, all keys of the transaction must get
 //! the same outcome, and it must be what TiDB has told its client.
 
+use std::time::Duration;
+
 use binlog_types::{CommitTs, StartTs, Ts};
 use bytes::Bytes;
 use rand::rngs::SmallRng;
@@ -10,6 +12,7 @@ use rand::{Rng as _, SeedableRng as _};
 use super::{AsyncCommit, Lock, LockResolution, Outcome, PrimaryStatus, Question, SecondaryStatus};
 
 const TTL_MS: u64 = 100;
+const ROLLBACK_AFTER_MS: u64 = 150;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Key {
@@ -172,13 +175,19 @@ impl Resolver {
             primary: Bytes::from_static(&[0]),
             ttl_ms: TTL_MS,
         };
-        let mut resolution = self.resolution.take().unwrap_or_else(|| LockResolution::new(lock));
+        let mut resolution = self
+            .resolution
+            .take()
+            .unwrap_or_else(|| LockResolution::new(lock, Duration::from_millis(ROLLBACK_AFTER_MS)));
         self.outcome = match resolution.question().clone() {
             Question::Primary { rollback_if_not_exist, force_sync_commit } => {
                 let now = tikv.next_ts(rng);
-                let status = tikv.check_primary(rollback_if_not_exist, force_sync_commit, now);
+                let status =
+                    tikv.check_primary(rollback_if_not_exist, force_sync_commit, resolution.expiry_time(now));
                 resolution.primary_checked(status, now)
             }
+            Question::Prewrites(keys) => resolution
+                .prewrites_checked(keys.iter().all(|key| tikv.keys[usize::from(key[0])] != Key::Free)),
             Question::Secondaries(mut keys) => {
                 keys.shuffle(rng);
                 let (one, other) = keys.split_at(rng.random_range(0..=keys.len()));
@@ -214,6 +223,12 @@ fn run(seed: u64) -> Option<Outcome> {
         let has_expired = tikv.last_ts.physical() >= start_ts.physical() + TTL_MS;
         let any_ended = tikv.keys.iter().any(|key| matches!(key, Key::Ended(_)));
         assert!(!is_new || has_expired || !any_ended, "a transaction was ended while it was alive: {tikv:?}");
+        let may_roll_back = tikv.last_ts.physical() >= start_ts.physical() + TTL_MS + ROLLBACK_AFTER_MS;
+        let is_rolled_back = tikv.keys.contains(&Key::Ended(Outcome::RolledBack));
+        assert!(
+            may_roll_back || !is_rolled_back,
+            "a transaction was rolled back while its TiDB may wait: {tikv:?}"
+        );
     }
     let ended = tikv.keys.iter().filter(|key| **key != Key::Free);
     let mut outcomes: Vec<Outcome> = Vec::new();

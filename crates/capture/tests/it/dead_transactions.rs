@@ -1,7 +1,9 @@
 //! Resolves the locks that dead TiDB servers have left in a TiKV with several regions.
 
+use std::time::Duration;
+
 use binlog_capture::{KeyRange, resolve_locks};
-use binlog_cluster::{PdClient, TikvClient};
+use binlog_cluster::{PdClient, ROLLBACK_AFTER, TikvClient};
 use binlog_proto::kvrpcpb::{LockInfo, Op};
 use binlog_testkit::{FakeCluster, Outcome};
 use binlog_types::{CommitTs, StartTs, TlsConfig, Ts};
@@ -57,13 +59,23 @@ async fn expired_transactions_get_their_true_outcome_and_live_ones_stay() {
     cluster.add_prewrite_lock(lock("tc5", "x5", alive, SHORT));
     // The first key of this transaction has its lock, its primary key not yet.
     cluster.add_prewrite_lock(lock("tc7", "x7", ts(7), LONG));
-    // After the primary lock is gone, TiKV reports the outcome.
     let (tikv, range) = (TikvClient::new(pd.clone()), |start, end| KeyRange::between(start, end));
-    assert!(!resolve_locks(&pd, &tikv, &range(b"t", b"tb"), Ts::MAX).await.unwrap());
-    set("ta3", complete, Outcome::Committed(CommitTs::new(commit_ts.raw() + 7)));
-    assert!(resolve_locks(&pd, &tikv, &range(b"t", b"u"), Ts::MAX).await.unwrap());
-
+    let resolve =
+        async |start, end, wait| resolve_locks(&pd, &tikv, &range(start, end), Ts::MAX, wait).await.unwrap();
     let at = commit_ts.raw();
+
+    // The locks expired less than a minute ago, so their TiDB may be alive. Only what has committed is finished.
+    assert!(resolve(b"t", b"tb", ROLLBACK_AFTER).await);
+    // After the primary lock is gone, TiKV reports the outcome.
+    set("ta3", complete, Outcome::Committed(CommitTs::new(at + 7)));
+    assert!(resolve(b"tb", b"u", ROLLBACK_AFTER).await);
+    let expected = [("ta1", at), ("ta3", at + 7), ("tb3", at + 7)];
+    assert_eq!(cluster.resolved_locks(), expected.map(|(key, commit_ts)| (key.into(), commit_ts)).into());
+    assert_eq!(cluster.txn(b"x2", StartTs::new(expired.raw())), Some(Outcome::Locked { ttl_ms: SHORT }));
+
+    let half_a_minute = Duration::from_secs(30);
+    assert!(!resolve(b"t", b"tb", half_a_minute).await);
+    assert!(resolve(b"t", b"u", half_a_minute).await);
     let expected = [("ta1", at), ("ta2", 0), ("ta3", at + 7), ("tb3", at + 7), ("tb4", 0)];
     assert_eq!(cluster.resolved_locks(), expected.map(|(key, commit_ts)| (key.into(), commit_ts)).into());
     assert_eq!(cluster.txn(b"x7", StartTs::new(ts(7).raw())), None);

@@ -1,5 +1,7 @@
 //! Asks TiKV for the outcome of transactions.
 
+use std::time::Duration;
+
 use binlog_proto::kvrpcpb::{
     Action, CheckTxnStatusRequest, CheckTxnStatusResponse, LockInfo, MvccGetByKeyRequest, MvccInfo,
 };
@@ -11,6 +13,20 @@ use super::{Grpc, TikvClient};
 use crate::Error;
 use crate::error::hex;
 
+/// How long a lock must have been expired before a pump rolls its transaction back, unless a setting says otherwise.
+///
+/// An expired lock does not prove that its TiDB is dead: TiDB does not renew the locks of a small optimistic transaction.
+/// It retries the prewrite for 40 s, for example behind another session's lock, the timestamp for 15 s, and the commit
+/// for 41 s. The default `tidb_backoff_weight` doubles each of these, so a living TiDB waits for 192 s at most. See
+/// `PrewriteMaxBackoff`, `TsoMaxBackoff` and `CommitMaxBackoff` in
+/// <https://github.com/tikv/client-go/blob/3f7860f10959/txnkv/transaction/2pc.go>.
+pub const ROLLBACK_AFTER: Duration = Duration::from_secs(200);
+
+/// The time to put into [`CheckTxnStatus::now`], so that TiKV rolls back only locks that expired `rollback_after` ago.
+pub fn expiry_time(now: Ts, rollback_after: Duration) -> Ts {
+    now.minus_millis(u64::try_from(rollback_after.as_millis()).unwrap_or(u64::MAX))
+}
+
 /// The request of [`TikvClient::check_txn_status`].
 ///
 /// It can change the transaction: TiKV rolls back a transaction whose lock has expired.
@@ -20,8 +36,8 @@ pub struct CheckTxnStatus {
     pub primary: Vec<u8>,
     /// The transaction's start_ts.
     pub start_ts: StartTs,
-    /// The oracle's current time, used to decide whether the lock has expired. Never pass [`Ts::MAX`], which expires
-    /// every lock.
+    /// TiKV rolls the transaction back if its lock has expired at this time. See [`expiry_time`]. Never pass
+    /// [`Ts::MAX`], which expires every lock.
     pub now: Ts,
     /// Also roll back a transaction that has neither a lock nor an outcome. This also kills a live
     /// transaction that has not locked its key yet.

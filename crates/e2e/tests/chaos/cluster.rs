@@ -168,8 +168,8 @@ fn nodes(folder: &Path, disks: &Disks, seed: u64) -> anyhow::Result<BTreeMap<Par
     let mut nodes = vec![(Part::Reparo, Mutex::new(Node::new(Part::Reparo, "reparo", Vec::new(), folder)))];
     for pump in PUMPS {
         // The last check reads all binlogs, however far PD's clock has jumped.
-        let more = [format!("-node-id={pump}"), "-fake-binlog-interval=1".to_owned(), "-gc=3650".to_owned()];
-        nodes.push(node(pump, "pump", &more)?);
+        let more = [&format!("-node-id={pump}"), "-fake-binlog-interval=1", "-gc=3650", "-rollback-after=1s"];
+        nodes.push(node(pump, "pump", &more.map(str::to_owned))?);
     }
     for drainer in [Part::Drainer, Part::SecondDrainer] {
         let more = ["-node-id=drainer", "-initial-commit-ts=0", &format!("-config={}", config.display())];

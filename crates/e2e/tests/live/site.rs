@@ -90,8 +90,10 @@ impl Site {
         std::thread::scope(|threads| {
             let second = threads.spawn(start_second);
             let mut source = TidbCluster::without_tidb(programs, mode == Mode::Binlogs)?;
+            // After each kill of TiDB, the default would hold the pumps for more than three minutes.
+            let settings = "gen-binlog-interval = 1\nrollback-after = '30s'";
             let (pd_url, config) =
-                (source.pd_url(), format!("capture = {}\ngen-binlog-interval = 1", mode == Mode::Capture));
+                (source.pd_url(), format!("capture = {}\n{settings}", mode == Mode::Capture));
             let start_pumps = || -> anyhow::Result<Vec<Node>> {
                 (0..2).map(|_| Node::start("pump", &pd_url, &config)).collect()
             };

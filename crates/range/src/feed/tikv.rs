@@ -77,7 +77,7 @@ async fn fill_store(
     path: &Path,
 ) -> Result<(), binlog_capture::Error> {
     let limit = MemoryLimit::new(settings.spool_dir.clone());
-    let snapshot = Capture::read_schema(pd, range.after).await?;
+    let snapshot = Capture::read_schema(pd, range.after, binlog_cluster::ROLLBACK_AFTER).await?;
     let mut finding_ranges =
         pin!(ranges_of_tables(pd.clone(), &snapshot, range.through, settings.tables.clone(), limit.clone()));
     let ranges = loop {

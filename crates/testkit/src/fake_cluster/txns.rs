@@ -76,6 +76,11 @@ impl Txns {
                 }),
             }
         }
+        if let Some(lock) = self.prewrites.get(key) {
+            let (start_ts, primary) = (lock.lock_version, lock.primary_lock.clone());
+            info.lock =
+                Some(MvccLock { r#type: lock.lock_type, start_ts, primary, short_value: Bytes::new() });
+        }
         // TiKV lists the newest write first.
         info.writes.sort_by_key(|write| std::cmp::Reverse(write.commit_ts));
         info
