@@ -68,6 +68,13 @@ impl Capture {
         self
     }
 
+    /// Says that the capture continues the records of `store`. It then finishes the DDLs that were running at the restart.
+    #[must_use]
+    pub fn continuing(mut self, store: binlog_storage::Store) -> Self {
+        self.recorder.early_jobs.store = Some(store);
+        self
+    }
+
     fn with_schema(
         pd: PdClient,
         schema: Schema,

@@ -76,8 +76,9 @@ async fn capture(
     let mut writer = BatchWriter::begin(store.clone(), &snapshot)?;
     context.schema.notify_readers(store);
     let limit = MemoryLimit::new(context.settings.data_dir.clone());
-    let mut capture =
-        Capture::new(pd.clone(), &snapshot, everything(), limit)?.with_rollback_after(rollback_after);
+    let mut capture = Capture::new(pd.clone(), &snapshot, everything(), limit)?
+        .with_rollback_after(rollback_after)
+        .continuing(store.clone());
     drop(snapshot);
     tracing::info!(%after, time = utc(after.ts()), "capturing the changes from TiKV");
     let mut advanced_at = Instant::now();

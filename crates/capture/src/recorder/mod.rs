@@ -2,6 +2,7 @@
 //!
 //! **Invariant:** a record depends only on what TiKV has, not on when or by whom it was captured.
 
+mod early_jobs;
 mod payload;
 mod rows;
 
@@ -20,6 +21,7 @@ use binlog_types::{CommitTs, Fragment, RecordId, SchemaVersion, StartTs};
 use bytes::Bytes;
 use prost::Message as _;
 
+use self::early_jobs::EarlyJobs;
 use self::payload::Payload;
 use self::rows::TransactionRows;
 use crate::change::Change;
@@ -49,6 +51,7 @@ pub struct Batch {
 #[derive(Debug)]
 pub(crate) struct Recorder {
     schema: Schema,
+    pub(crate) early_jobs: EarlyJobs,
     /// The transaction whose changes are being read.
     open: Option<OpenTransaction>,
     /// Finished records that have not been returned completely.
@@ -75,7 +78,15 @@ struct ReadyRecord {
 
 impl Recorder {
     pub(crate) fn new(schema: Schema, after: CommitTs, directory: PathBuf) -> Self {
-        Recorder { schema, open: None, ready: VecDeque::new(), complete_through: after, directory }
+        let early_jobs = EarlyJobs::new(after);
+        Recorder {
+            schema,
+            early_jobs,
+            open: None,
+            ready: VecDeque::new(),
+            complete_through: after,
+            directory,
+        }
     }
 
     pub(crate) fn complete_through(&self) -> CommitTs {
@@ -149,7 +160,9 @@ impl Recorder {
     }
 
     fn finish_transaction(&mut self, batch: &mut Batch) -> Result<(), Error> {
-        let Some(OpenTransaction { mut id, rows, schema_writes }) = self.open.take() else { return Ok(()) };
+        let Some(OpenTransaction { mut id, rows, mut schema_writes }) = self.open.take() else {
+            return Ok(());
+        };
         let (version, commit_ts) = (self.schema.version(), id.commit_ts);
         let mut push = |payload, row_version| {
             self.ready.push_back(ReadyRecord { id, row_version, payload, next_sequence: 0 });
@@ -162,9 +175,15 @@ impl Recorder {
         if schema_writes.is_empty() {
             return Ok(());
         }
+        for job in &schema_writes.cleaned_up_jobs {
+            if self.early_jobs.needs_record(job)? {
+                schema_writes.ended_jobs.push(job.clone());
+            }
+        }
         let update = self.schema.apply(schema_writes, commit_ts);
         let update = update.map_err(Error::undecodable(|| "a change of the schema".to_owned(), commit_ts))?;
         batch.schema_objects.extend(update.objects);
+        self.early_jobs.recorded.extend(update.early_jobs);
         for job in update.done_jobs {
             // Readers take the state 1 for an early binlog of a job that is not done yet.
             let ddl_schema_state = if job.schema_state == 1 { 0 } else { job.schema_state };

@@ -72,6 +72,11 @@ fn done_job(job_type: u8, schema_version: i64, table: &Table) -> Write {
 
 /// Converts the transactions, and describes each event: the kinds of its changes, or that it is a DDL.
 fn events(transactions: Vec<Vec<Write>>) -> Vec<String> {
+    events_after(None, transactions)
+}
+
+/// Like [`events`], for a capture that continues a store.
+fn events_after(store: Option<binlog_storage::Store>, transactions: Vec<Vec<Write>>) -> Vec<String> {
     let database = meta::database_json(&Database { id: 2, name: "d".into(), ..Database::default() });
     let first = meta::table_object(
         &meta::table_key(2, TableId(10)),
@@ -83,6 +88,7 @@ fn events(transactions: Vec<Vec<Write>>) -> Vec<String> {
     let snapshot = SchemaSnapshot { ts: Ts::new(5), version: SchemaVersion(1), objects };
     let mut recorder =
         Recorder::new(Schema::new(&snapshot, None).unwrap(), CommitTs::new(5), std::env::temp_dir());
+    recorder.early_jobs.store = store;
     let mut changes = transactions.into_iter().zip(1..).flat_map(|(writes, number)| {
         let transaction =
             RecordId { commit_ts: CommitTs::new(10 * number), start_ts: StartTs::new(10 * number - 5) };
@@ -194,4 +200,83 @@ fn partitions_are_truncated_before_their_first_new_rows() {
         vec![code(10, 3, None, Some(3))],
     ];
     assert_eq!(events(transactions), ["D", "ddl", "I", "I"]);
+}
+
+/// A step of a job that began at the timestamp 3. Each side has the job's state, and further fields.
+fn job_step(kind: u8, version: i64, table: &Table, old: (u8, &str), new: (u8, &str)) -> Vec<Write> {
+    let row = |(state, more): (u8, &str)| {
+        let result = format!(
+            r#"{{"SchemaVersion":{version},"TableInfo":{}}}"#,
+            String::from_utf8_lossy(&meta::table_json(table))
+        );
+        let job = format!(
+            r#"{{"id":90,"type":{kind},"schema_id":2,"table_id":10,"start_ts":3,"state":{state},{more},"query":"ALTER …","binlog":{result}}}"#
+        );
+        Some(stored(&[(5, Datum::Bytes(job.into()))]))
+    };
+    [step(version, table), vec![(row_key(JOB_TABLE_ID, 90), Images { old: row(old), new: row(new) })]]
+        .concat()
+}
+
+const REVERTIBLE: &str = r#""multi_schema_info":{"revertible":true}"#;
+const FINAL: &str = r#""multi_schema_info":{"revertible":false}"#;
+
+#[test]
+fn a_ddl_comes_when_it_takes_effect_and_only_then() {
+    let mut dropping = table(10);
+    dropping.columns[2].public = false;
+    let insert = |id| vec![code(10, id, None, Some(id))];
+    for (kind, before, after) in [
+        (job_type::MULTI_SCHEMA_CHANGE, REVERTIBLE, FINAL),
+        (job_type::DROP_TABLE_PARTITION, r#""schema_state":5"#, r#""schema_state":1"#),
+    ] {
+        let transactions = vec![
+            insert(1),
+            job_step(kind, 2, &dropping, (1, before), (1, after)),
+            insert(2),
+            job_step(kind, 3, &dropping, (1, after), (1, after)),
+            job_step(kind, 4, &dropping, (1, after), (4, after)),
+            insert(3),
+        ];
+        assert_eq!(events(transactions), ["I", "ddl", "I", "I"], "job type {kind}");
+    }
+}
+
+#[test]
+fn a_restart_or_an_upgrade_during_a_ddl_neither_repeats_nor_loses_it() {
+    let last_step = || vec![job_step(job_type::MULTI_SCHEMA_CHANGE, 4, &table(10), (1, FINAL), (4, FINAL))];
+    assert_eq!(events(last_step()), [""; 0], "the first snapshot has its effect");
+    // The capture continues after the timestamp 5.
+    for (stored_at, expected) in [(None, 1), (Some(4), 0), (Some(10), 1)] {
+        let dir = tempfile::tempdir().unwrap();
+        let open = || {
+            let node = binlog_types::NodeId::new("pump").unwrap();
+            let options = binlog_storage::Options::new(
+                binlog_types::ClusterId(1),
+                node,
+                binlog_types::SystemClock::handle(),
+            );
+            binlog_storage::Store::open(dir.path(), options).unwrap()
+        };
+        open().switch_to_capture(CommitTs::new(1)).unwrap();
+        let job = |finished_ts| SchemaObject {
+            kind: binlog_proto::store::ObjectKind::Job as i32,
+            id: 90,
+            schema_version: 2,
+            finished_ts,
+            ..SchemaObject::default()
+        };
+        let (store, entries) = (open(), stored_at.map(job).iter().map(crate::schema_entry).collect());
+        store.put_schema(entries, SchemaVersion(2)).unwrap();
+        assert_eq!(events_after(Some(store), last_step()).len(), expected, "{stored_at:?}");
+    }
+}
+
+#[test]
+fn copies_under_the_own_id_of_a_partitioned_table_are_skipped() {
+    let json = String::from_utf8(meta::table_json(&table(10))).unwrap();
+    let json =
+        json.replace(r#""partition":null"#, r#""partition":{"enable":true,"definitions":[{"id":21}]}"#);
+    let switch = vec![put(meta::table_key(2, TableId(10)), Some(json.into()))];
+    assert_eq!(events(vec![switch, vec![code(10, 1, None, Some(1)), code(21, 1, None, Some(1))]]), ["I"]);
 }

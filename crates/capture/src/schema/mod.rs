@@ -1,7 +1,8 @@
 //! Tracks TiDB's databases and tables through the changes of their keys, and finds the moment of each DDL.
 //!
 //! Each step of a DDL is one transaction. It writes the changed tables, a schema diff with a new version, and the
-//! job's row. Readers learn of the DDL with the step that marks the job as done.
+//! job's row. Readers learn of the DDL with the step in which statements first see its result. For most jobs, that is
+//! the step that marks them as done.
 
 mod tables;
 mod writes;
@@ -29,8 +30,10 @@ pub(crate) struct Schema {
 pub(crate) struct SchemaUpdate {
     /// New objects for the schema history.
     pub(crate) objects: Vec<SchemaObject>,
-    /// The DDLs that the transaction has completed.
+    /// The DDLs that take effect with the transaction.
     pub(crate) done_jobs: Vec<JobStep>,
+    /// The ids of those that TiDB goes on to clean up.
+    pub(crate) early_jobs: Vec<i64>,
 }
 
 impl Schema {
@@ -63,7 +66,7 @@ impl Schema {
         writes: SchemaWrites,
         commit_ts: CommitTs,
     ) -> Result<SchemaUpdate, CatalogError> {
-        let SchemaWrites { version, written, removed, ended_jobs } = writes;
+        let SchemaWrites { version, written, removed, ended_jobs, cleaned_up_jobs } = writes;
         self.version = self.version.max(version);
         let mut update = SchemaUpdate::default();
         let lost_unique_index = self.tables.replace(&removed, &written, !ended_jobs.is_empty())?;
@@ -75,13 +78,18 @@ impl Schema {
         for table in lost_unique_index.into_iter().filter(|_| ended_jobs.is_empty()) {
             update.objects.push(meta::enforced_indexes_object(&stamped(table, self.version.0))?);
         }
+        for job in cleaned_up_jobs {
+            self.tables.end_ddl(job.table_id);
+        }
         for mut job in ended_jobs {
             self.tables.end_ddl(job.table_id);
-            // Readers must truncate before they get the first rows of the new partitions.
-            if job.has_truncated_partitions() {
-                let table = written
-                    .iter()
-                    .find(|object| (object.kind(), object.id) == (ObjectKind::Table, job.table_id));
+            let table =
+                written.iter().find(|object| (object.kind(), object.id) == (ObjectKind::Table, job.table_id));
+            // Readers must change the table before they get the first rows of its new shape.
+            if let Some(table) = table.filter(|_| job.is_cleaning_up()) {
+                update.early_jobs.push(job.id);
+                job = job.completed(self.version, &table.json)?;
+            } else if job.has_truncated_partitions() {
                 let no_table = || {
                     CatalogError::Schema(format!(
                         "DDL job {} truncates partitions, but writes no table",

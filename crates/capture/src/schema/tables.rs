@@ -114,8 +114,9 @@ impl Tables {
             let before_ddl = old
                 .filter(|_| !is_last_step)
                 .map(|old| old.before_ddl.as_ref().unwrap_or(&old.table).clone());
-            let mut key_ids = if table.partitioned { meta::partition_ids(&object.json) } else { Vec::new() };
-            key_ids.push(object.id);
+            // After PARTITION BY has switched to the new partitions, TiDB also writes copies under the table's own id.
+            let partitions = if table.partitioned { meta::partition_ids(&object.json) } else { Vec::new() };
+            let key_ids = if partitions.is_empty() { vec![object.id] } else { partitions };
             self.insert(Entry { database, table, before_ddl, key_ids, target: None });
         }
         Ok(lost_unique_index)

@@ -16,8 +16,10 @@ pub(crate) struct SchemaWrites {
     pub(super) written: Vec<SchemaObject>,
     /// Deleted databases and tables. A table that moves to another database is also in `written`.
     pub(super) removed: Vec<MetaKey>,
-    /// The jobs that end with this transaction.
-    pub(super) ended_jobs: Vec<JobStep>,
+    /// The jobs that end or take effect with this transaction.
+    pub(crate) ended_jobs: Vec<JobStep>,
+    /// The jobs that end with this transaction, and have taken effect with an earlier one.
+    pub(crate) cleaned_up_jobs: Vec<JobStep>,
 }
 
 impl SchemaWrites {
@@ -26,6 +28,7 @@ impl SchemaWrites {
             && self.written.is_empty()
             && self.removed.is_empty()
             && self.ended_jobs.is_empty()
+            && self.cleaned_up_jobs.is_empty()
     }
 
     /// Adds the change of a key that does not belong to a row.
@@ -51,10 +54,13 @@ impl SchemaWrites {
     /// Adds the change of a row of the job table.
     pub(crate) fn add_job_row(&mut self, images: Images) -> Result<(), Error> {
         let parse = |row: Option<Box<[u8]>>| row.map(|row| JobStep::of_row(&row.into())).transpose();
-        let Some(job) = parse(images.new)?.filter(JobStep::has_ended) else { return Ok(()) };
-        // TiDB may write the row again after the job has ended.
-        if parse(images.old)?.is_none_or(|before| !before.has_ended()) {
-            self.ended_jobs.push(job);
+        let is_of_interest = |job: &JobStep| job.has_ended() || job.is_cleaning_up();
+        let Some(job) = parse(images.new)?.filter(is_of_interest) else { return Ok(()) };
+        match parse(images.old)?.filter(is_of_interest) {
+            None => self.ended_jobs.push(job),
+            Some(before) if before.is_cleaning_up() && job.has_ended() => self.cleaned_up_jobs.push(job),
+            // TiDB may write the row again after the job has ended.
+            Some(_) => {}
         }
         Ok(())
     }

@@ -85,7 +85,15 @@ impl SchemaHistory {
         };
         let known = self.jobs.get(&JobId(job.id));
         if let Some(known) = known {
-            return if known.has_same_content(&job) { Ok(()) } else { Err(conflict("DDL job", object)) };
+            // Replicas of different versions describe such a job at different steps. The first description stays.
+            let is_other_step = job_type::has_two_positions(job.job_type)
+                && (known.job_type, &known.query) == (job.job_type, &job.query)
+                && known.version != job.version;
+            return if is_other_step || known.has_same_content(&job) {
+                Ok(())
+            } else {
+                Err(conflict("DDL job", object))
+            };
         }
         for object in objects {
             self.insert(object)?;

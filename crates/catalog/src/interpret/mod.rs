@@ -13,6 +13,8 @@ mod rows;
 mod state;
 mod table_selection;
 
+use std::collections::HashSet;
+
 use binlog_proto::binlog::PrewriteValue;
 use binlog_proto::{PrewriteBody, store::SchemaObject};
 use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, TableId};
@@ -110,6 +112,8 @@ pub struct Interpreter {
     plans: Plans,
     /// Whether a DDL from the stream has been applied to `state`. If so, `state` cannot be rebuilt from the history.
     ddl_applied: bool,
+    /// The applied jobs that a replica of another version may deliver again.
+    repeatable_jobs: HashSet<JobId>,
     /// A lower bound for the schema version at the stream's start, inferred from the records up to the first DDL.
     min_start_version: SchemaVersion,
     skipped_rows: u64,
@@ -129,6 +133,7 @@ impl Interpreter {
             state: None,
             plans,
             ddl_applied: false,
+            repeatable_jobs: HashSet::new(),
             min_start_version: SchemaVersion(0),
             skipped_rows: 0,
             unknown_ddl: UnknownDdlPolicy::default(),
@@ -265,6 +270,9 @@ impl Interpreter {
                 job.version
             )));
         }
+        if self.repeatable_jobs.contains(&id) {
+            return Ok(Interpreted::no_effect(format!("job {id} was applied at an earlier step")));
+        }
         self.prepare_state(SchemaVersion(job.version.0 - 1));
         if let Some(ddl) = self.index_drop_before_ddl(start_ts, commit_ts, job.remaining_tables()) {
             return Ok(Interpreted::EarlyIndexDrop(ddl));
@@ -277,6 +285,7 @@ impl Interpreter {
         let mut changes = ddl::apply(state, &self.history, &job, |table| self.selection.includes(table))
             .map_err(|why| Error::Schema(format!("record with commit_ts {commit_ts}: {why}")))?;
         self.ddl_applied = true;
+        self.repeatable_jobs.extend(job_type::has_two_positions(job.job_type).then_some(id));
         self.forget_old_versions();
         if unknown {
             let applied = self.unknown_ddl == UnknownDdlPolicy::Store;

@@ -1,14 +1,14 @@
 //! Reads running DDL jobs. TiDB keeps them in the table `mysql.tidb_ddl_job`, and rewrites a job's row at each step.
 
-use binlog_types::{CommitTs, SchemaVersion};
+use binlog_types::{CommitTs, SchemaVersion, Ts};
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::job_type;
 use super::parse::canonical_json;
-use crate::Error;
 use crate::row::stored_bytes;
+use crate::{Error, TableFilter};
 
 /// The id of `mysql.tidb_ddl_job`.
 pub const JOB_TABLE_ID: i64 = (1 << 48) - 2;
@@ -17,6 +17,7 @@ const JOB_COLUMN_ID: i64 = 5;
 /// Values of [`JobStep::schema_state`].
 const DELETE_ONLY: i32 = 1;
 const DELETE_REORGANIZATION: i32 = 4;
+const PUBLIC: i64 = 5;
 
 /// A DDL job after one of its steps.
 #[derive(Clone, Debug, Deserialize)]
@@ -39,9 +40,22 @@ pub struct JobStep {
     job_type: u8,
     #[serde(default)]
     state: u8,
+    #[serde(default)]
+    start_ts: u64,
+    #[serde(default)]
+    schema_name: String,
+    #[serde(default)]
+    table_name: String,
+    #[serde(default)]
+    multi_schema_info: Option<MultiSchemaInfo>,
     /// The whole job.
     #[serde(skip)]
     pub json: Bytes,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+struct MultiSchemaInfo {
+    revertible: bool,
 }
 
 impl JobStep {
@@ -81,6 +95,40 @@ impl JobStep {
             && matches!(self.schema_state, DELETE_ONLY | DELETE_REORGANIZATION)
     }
 
+    /// Whether this is a DROP PARTITION or an ALTER with several parts that still runs, although statements see its
+    /// result already. It only removes what nobody can see, and can no longer be rolled back. See `onDropTablePartition`
+    /// and `onMultiSchemaChange` in <https://github.com/pingcap/tidb/tree/v8.5.0/pkg/ddl>.
+    pub fn is_cleaning_up(&self) -> bool {
+        let has_taken_effect = match self.job_type {
+            job_type::DROP_TABLE_PARTITION => {
+                matches!(self.schema_state, DELETE_ONLY | DELETE_REORGANIZATION)
+            }
+            job_type::MULTI_SCHEMA_CHANGE => {
+                self.multi_schema_info.as_ref().is_some_and(|info| !info.revertible)
+            }
+            _ => false,
+        };
+        has_taken_effect && !matches!(self.state, 2..=6)
+    }
+
+    /// Whether the job still runs, but has already taken rows or columns of a selected table from the view of statements.
+    pub fn hides_data_of(&self, selected: &TableFilter) -> bool {
+        use job_type::{DROP_COLUMN, DROP_COLUMNS, DROP_SCHEMA, DROP_TABLE};
+        let is_dropping = matches!(self.job_type, DROP_SCHEMA | DROP_TABLE | DROP_COLUMN | DROP_COLUMNS)
+            && !self.has_ended()
+            && (DELETE_ONLY..=DELETE_REORGANIZATION).contains(&self.schema_state);
+        let is_selected = match self.table_name.as_str() {
+            "" => selected.needs_database(&self.schema_name),
+            table => selected.allows(&self.schema_name, table),
+        };
+        is_selected && (is_dropping || self.is_cleaning_up() || self.has_truncated_partitions())
+    }
+
+    /// When the user gave the statement.
+    pub fn start_ts(&self) -> Ts {
+        Ts::new(self.start_ts)
+    }
+
     /// Returns the job as if this step had completed it, and had made `version` with the JSON `table`.
     ///
     /// # Errors
@@ -88,7 +136,8 @@ impl JobStep {
     pub fn completed(&self, version: SchemaVersion, table: &[u8]) -> Result<Self, Error> {
         let mut job: serde_json::Map<String, Value> =
             serde_json::from_slice(&self.json).map_err(json_error)?;
-        let table: Value = serde_json::from_slice(table).map_err(json_error)?;
+        let mut table: Value = serde_json::from_slice(table).map_err(json_error)?;
+        keep_public_parts(&mut table);
         let result = json!({"SchemaVersion": version.0, "DBInfo": null, "TableInfo": table, "FinishedTS": 0});
         job.extend(
             [("state", json!(4)), ("schema_state", json!(0)), ("binlog", result)]
@@ -96,6 +145,29 @@ impl JobStep {
         );
         Self::parse(canonical_json(&job.into()))
     }
+}
+
+/// Removes the columns and indexes that statements cannot see from a table's JSON.
+fn keep_public_parts(table: &mut Value) {
+    let mut keep_public = |list: &str| {
+        let parts = table.get_mut(list)?.as_array_mut()?;
+        parts.retain(|part| part.get("state").and_then(Value::as_i64) == Some(PUBLIC));
+        Some(parts.iter().map(|part| part.get("offset").cloned()).collect::<Vec<_>>())
+    };
+    keep_public("index_info");
+    let old_offsets = keep_public("cols").unwrap_or_default();
+    let renumber = |part: &mut Value| {
+        let new = old_offsets.iter().position(|old| old.as_ref() == part.get("offset"));
+        if let (Some(new), Some(offset)) = (new, part.get_mut("offset")) {
+            *offset = new.into();
+        }
+    };
+    elements(table, "cols").for_each(renumber);
+    elements(table, "index_info").flat_map(|index| elements(index, "idx_cols")).for_each(renumber);
+}
+
+fn elements<'a>(object: &'a mut Value, list: &str) -> impl Iterator<Item = &'a mut Value> + use<'a> {
+    object.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten()
 }
 
 /// Sets the moment at which a job finished. In the job table, it is still 0.
