@@ -20,6 +20,7 @@ use binlog_types::{CommitTs, RecordId, StartTs};
 
 use crate::assembly::Assembly;
 use crate::change::{Change, Images};
+use crate::key_range::split_row_key;
 use crate::spool::{SortedRun, SpoolFile};
 use binlog_proto::cdcpb::event::{LogType, Row, row::OpType};
 
@@ -64,6 +65,7 @@ pub(crate) struct Matching {
     /// The last resolved timestamp of this subscription.
     resolved: CommitTs,
     is_scanning: bool,
+    has_met_import: bool,
     /// The prewrites in memory.
     open: HashMap<StartTs, Prewrites>,
     memory: usize,
@@ -80,6 +82,7 @@ impl Matching {
             after,
             resolved: CommitTs::ZERO,
             is_scanning: true,
+            has_met_import: false,
             open: HashMap::new(),
             memory: 0,
             spooled: HashMap::new(),
@@ -121,6 +124,19 @@ impl Matching {
                         return Err(Mismatch::MissingPrewrite);
                     }
                     self.early_commits.push(commit);
+                }
+                Ok(())
+            }
+            // Only imported rows have equal timestamps. A scan returns them, but the live feed does not. So no pump
+            // stores them, and replicas stay equal. See `put` in
+            // <https://github.com/tikv/tikv/blob/v8.5.0/components/sst_importer/src/sst_writer.rs>.
+            LogType::Committed if row.start_ts == row.commit_ts => {
+                if !std::mem::replace(&mut self.has_met_import, true) {
+                    tracing::warn!(
+                        table_id = split_row_key(&key).map(|(id, _)| id),
+                        commit_ts = row.commit_ts,
+                        "rows were imported as files, and the capture lacks them. Copy the table to the destinations again, and make a new full backup"
+                    );
                 }
                 Ok(())
             }

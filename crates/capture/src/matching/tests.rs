@@ -82,6 +82,18 @@ fn a_commit_gets_the_images_of_its_prewrite() {
 }
 
 #[test]
+fn imported_rows_do_not_stop_the_capture() {
+    let committed = |start_ts, value| Row {
+        old_value: "old".into(),
+        ..row(LogType::Committed, start_ts, 20, Some(value))
+    };
+    assert_eq!(
+        run(&[committed(20, "imported"), committed(19, "new")], &[]),
+        Ok(vec![(20, "new".to_owned())])
+    );
+}
+
+#[test]
 fn a_rollback_removes_its_prewrite() {
     let (put, rollback) = (prewrite(12, Some("new")), row(LogType::Rollback, 12, 0, None));
     assert_eq!(run(&[], &[put.clone(), rollback.clone(), rollback.clone()]), Ok(Vec::new()));
