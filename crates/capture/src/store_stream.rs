@@ -49,7 +49,8 @@ impl StoreStream {
             let mut client = ChangeDataClient::new(channel.await?)
                 // One message has all changes of a command, whatever their size.
                 .max_decoding_message_size(usize::MAX)
-                .accept_compressed(CompressionEncoding::Gzip);
+                .accept_compressed(CompressionEncoding::Gzip)
+                .accept_compressed(CompressionEncoding::Deflate);
             let answer = match method {
                 Method::V2 => {
                     let features = MetadataValue::from_static("stream-multiplexing");

@@ -22,8 +22,11 @@ max-replicas = 1
 enable-telemetry = false
 ";
 
-/// By default, TiKV takes almost half of the memory, reserves 5 % of the disk, and needs 80 000 open files.
+/// By default, TiKV takes almost half of the memory, reserves 5 % of the disk, and needs 80 000 open files. Some
+/// versions compress their answers although the client does not ask for it.
 const TIKV_CONFIG: &str = r#"
+[server]
+grpc-compression-type = "gzip"
 [storage]
 reserve-space = "0"
 [storage.block-cache]

@@ -258,7 +258,8 @@ async fn fetch_member_list(
     url: &str,
     tls: Option<&Tls>,
 ) -> Result<(PdGrpcClient, GetMembersResponse), Error> {
-    let mut grpc = PdGrpcClient::new(channel(url, tls)?);
+    // A list of regions with long keys exceeds the default of 4 MiB.
+    let mut grpc = PdGrpcClient::new(channel(url, tls)?).max_decoding_message_size(usize::MAX);
     let call = grpc.get_members(GetMembersRequest { header: None });
     let answer = timeout(CALL_TIMEOUT, call)
         .await

@@ -6,6 +6,7 @@ use binlog_proto::kvrpcpb::Context;
 use binlog_proto::metapb::{Peer, Region, RegionEpoch, StoreState};
 use binlog_proto::tikvpb::tikv_client::TikvClient as Grpc;
 use parking_lot::Mutex;
+use tonic::codec::CompressionEncoding;
 use tonic::transport::Channel;
 
 use super::codec;
@@ -95,7 +96,11 @@ impl Regions {
             return Ok(Err(format!("store {id} was removed")));
         }
         let url = normalize_url(&store.address, self.pd.tls().is_some())?;
-        let grpc = Grpc::new(channel(&url, self.pd.tls())?).max_decoding_message_size(usize::MAX);
+        // Some versions of TiKV use their `grpc-compression-type`, whatever the client accepts.
+        let grpc = Grpc::new(channel(&url, self.pd.tls())?)
+            .max_decoding_message_size(usize::MAX)
+            .accept_compressed(CompressionEncoding::Gzip)
+            .accept_compressed(CompressionEncoding::Deflate);
         let connection = Connection { url, grpc };
         self.stores.lock().insert(id, connection.clone());
         Ok(Ok(connection))
