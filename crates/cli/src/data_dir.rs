@@ -124,6 +124,15 @@ pub fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
     File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
 }
 
+/// Creates a temporary directory in `parent` that only this user can open. Use it for everything that holds rows.
+///
+/// # Errors
+/// If the directory cannot be created.
+pub fn private_temp_dir(parent: &Path, prefix: &str) -> io::Result<tempfile::TempDir> {
+    let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);
+    tempfile::Builder::new().prefix(prefix).permissions(private).tempdir_in(parent)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -38,7 +38,7 @@ mod version;
 pub use address::{HostPort, default_ip_address, normalize_pd_urls};
 pub use completions::{Shell, completion_script};
 pub use core_dump::prevent_core_dumps;
-pub use data_dir::{DirLock, DirLockError, ReadLock, create_dir, hostname, replace_file};
+pub use data_dir::{DirLock, DirLockError, ReadLock, create_dir, hostname, private_temp_dir, replace_file};
 pub use error_text::error_text;
 pub use exposition::with_go_bucket_bounds;
 pub use flags::{Flag, FlagKind, Group};

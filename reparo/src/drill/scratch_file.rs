@@ -25,7 +25,7 @@ impl ScratchFile {
                 fs::remove_dir_all(entry.path())?;
             }
         }
-        let directory = tempfile::Builder::new().prefix(DIRECTORY_PREFIX).tempdir_in(temp_dir)?;
+        let directory = binlog_cli::private_temp_dir(temp_dir, DIRECTORY_PREFIX)?;
         let lock = File::open(directory.path())?;
         lock.try_lock()?;
         Ok(ScratchFile { directory, _lock: lock })
@@ -38,6 +38,8 @@ impl ScratchFile {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
     use super::*;
 
     #[test]
@@ -48,6 +50,8 @@ mod tests {
         fs::write(killed.join("drill.db"), "").unwrap();
         let running = ScratchFile::create(folder.path()).unwrap();
         fs::write(running.path(), "").unwrap();
+        let mode = fs::metadata(running.directory.path()).unwrap().permissions().mode();
+        assert_eq!(mode & 0o777, 0o700, "other users can read the rows");
         drop(ScratchFile::create(folder.path()).unwrap());
         assert!(!killed.exists() && running.path().exists());
         drop(running);
