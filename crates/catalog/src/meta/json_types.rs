@@ -149,6 +149,10 @@ pub(super) struct IndexInfo {
     pub(super) is_primary: bool,
     #[serde(default)]
     pub(super) is_invisible: bool,
+    /// The WHERE of a partial index. See `ConditionExprString` in
+    /// <https://github.com/pingcap/tidb/blob/master/pkg/meta/model/index.go>.
+    #[serde(default, alias = "partial_condition_expr_string")]
+    pub(super) condition_expr_string: String,
 }
 
 #[derive(Deserialize)]

@@ -21,7 +21,9 @@ pub use keys::{
     MetaKey, database_key, databases_range, diff_key, job_history_range, job_key, job_of_key,
     schema_version_key, table_key, tables_range,
 };
-pub use parse::{database_object, parse_database, parse_table, partition_ids, table_object};
+pub use parse::{
+    database_object, parse_database, parse_table, partial_unique_indexes, partition_ids, table_object,
+};
 pub use running_ddl::has_no_running_ddl;
 pub use write::{JobSpec, database_json, job_json, table_json};
 

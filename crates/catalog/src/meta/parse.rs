@@ -208,12 +208,20 @@ fn index(info: IndexInfo) -> Index {
         id: info.id,
         name: info.idx_name.0,
         columns: columns.collect(),
-        unique: info.is_unique,
+        unique: info.is_unique && info.condition_expr_string.is_empty(),
         primary: info.is_primary,
         public: info.state == PUBLIC,
         invisible: info.is_invisible,
         comment: info.comment,
     }
+}
+
+/// The ids of a table's indexes that are unique only among the rows that meet a condition. [`Index::unique`] is false for
+/// them, because they identify no row.
+pub fn partial_unique_indexes(json: &[u8]) -> Vec<i64> {
+    let info: Option<TableInfo> = serde_json::from_slice(&lower_keys(json)).ok();
+    let indexes = info.and_then(|info| info.index_info).unwrap_or_default();
+    indexes.iter().filter(|i| i.is_unique && !i.condition_expr_string.is_empty()).map(|i| i.id).collect()
 }
 
 /// The ids of a table's partitions; empty if it is not partitioned.

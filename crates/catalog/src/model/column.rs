@@ -102,6 +102,7 @@ impl ColumnType {
             tp::VAR_STRING => "var_string",
             tp::STRING => either("char", "binary"),
             tp::GEOMETRY => "geometry",
+            tp::VECTOR_FLOAT32 => "vector",
             _ => "",
         }
     }

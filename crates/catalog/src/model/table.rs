@@ -24,7 +24,7 @@ pub struct Index {
     pub name: String,
     /// Its columns, in order.
     pub columns: Vec<IndexColumn>,
-    /// Whether the index is unique. Rows with a NULL in it never conflict.
+    /// Whether the index is unique. Rows with a NULL in it never conflict. False for a partial index.
     pub unique: bool,
     /// Whether it is the primary key.
     pub primary: bool,

@@ -30,7 +30,11 @@ impl UniqueKeys {
     /// Collects the public unique indexes. `row_key`: offsets of the columns by which the sink finds rows.
     pub(crate) fn new(table: &Table, row_key: Option<&[usize]>) -> Self {
         let mut keys: Vec<UniqueKey> = Vec::new();
-        for index in table.indexes.iter().filter(|i| i.public && (i.unique || i.primary)) {
+        // A TiDB destination enforces these among some rows.
+        let partial = binlog_catalog::meta::partial_unique_indexes(&table.json);
+        for index in
+            table.indexes.iter().filter(|i| i.public && (i.unique || i.primary || partial.contains(&i.id)))
+        {
             let offsets = index.columns.iter().map(|column| &column.offset);
             let is_row_key =
                 row_key.is_some_and(|key| key.iter().eq(offsets)) && !keys.iter().any(|k| k.is_row_key);
@@ -150,7 +154,11 @@ fn hash_text(hash: &mut DefaultHasher, bytes: &[u8], collate: &str, prefix: Opti
     }
     // Ignore case, trailing spaces and control characters even for binary collations, because the destination may use
     // another collation.
-    for byte in text.trim_end_matches(' ').bytes().filter(|b| !b.is_ascii_control()) {
+    for byte in text
+        .trim_end_matches(|c: char| c == ' ' || c.is_ascii_control())
+        .bytes()
+        .filter(|b| !b.is_ascii_control())
+    {
         hash.write_u8(byte.to_ascii_lowercase());
     }
     hash.write_u8(0xff);
@@ -200,10 +208,21 @@ mod tests {
         let (ci, bin) = (table("utf8mb4_general_ci", None), table("utf8mb4_bin", None));
         assert!(conflict(&ci, "Abc", "aBC  "));
         assert!(conflict(&ci, "é", "e"));
+        assert!(conflict(&table("utf8mb4_unicode_ci", None), "a \u{1}", "a"));
         assert!(!conflict(&ci, "abc", "abd"));
         assert!(conflict(&bin, "abc", "abc "));
         assert!(!conflict(&bin, "é", "e"));
         assert!(conflict(&table("utf8mb4_lithuanian_ci", None), "y", "i"));
+    }
+
+    #[test]
+    fn a_partial_unique_index_orders_rows_but_identifies_none() {
+        let json = String::from_utf8(binlog_catalog::meta::table_json(&table("utf8mb4_bin", None))).unwrap();
+        let json =
+            json.replace(r#""is_primary":false"#, r#""is_primary":false,"condition_expr_string":"`id` > 0""#);
+        let partial = binlog_catalog::meta::parse_table(&Bytes::from(json), SchemaVersion(1)).unwrap();
+        assert!(partial.indexes.iter().any(|index| index.name == "u" && !index.unique));
+        assert!(conflict(&partial, "a", "a") && !conflict(&partial, "a", "b"));
     }
 
     #[test]
