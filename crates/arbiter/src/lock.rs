@@ -35,7 +35,7 @@ impl Lock {
         let mut session =
             Session::open(&settings.destination).await.map_err(Error::DestinationUnavailable)?;
         let name = format!("tidb_binlog_arbiter_{}", settings.sink.cluster_id);
-        if !session.lock(&name, WAIT_SECONDS, IDLE_SECONDS).await {
+        if !session.lock(&name, WAIT_SECONDS, IDLE_SECONDS).await.map_err(Error::DestinationUnavailable)? {
             return Err(Error::Locked { topic });
         }
         Ok(Lock::Server { session, name, topic })
@@ -46,8 +46,11 @@ impl Lock {
         let Lock::Server { session, name, topic } = self else { return std::future::pending().await };
         loop {
             tokio::time::sleep(KEEP_INTERVAL).await;
-            if !session.lock(name, WAIT_SECONDS, IDLE_SECONDS).await {
-                return Error::Locked { topic: topic.clone() };
+            match session.lock(name, WAIT_SECONDS, IDLE_SECONDS).await {
+                Ok(true) => {}
+                Ok(false) => return Error::Locked { topic: topic.clone() },
+                // The sink waits for the server, too, and gives up if it stays away.
+                Err(error) => tracing::warn!(%error, "cannot renew the lock of the topic; trying again"),
             }
         }
     }

@@ -111,6 +111,12 @@ pub(crate) fn is_refused_value(error: &sqlx::Error) -> bool {
     server_code(error).is_some_and(|code| REFUSED_VALUE.contains(&code))
 }
 
+/// Whether the server refuses `GET_LOCK` as such. The codes: unknown function, unsupported function, and the general code
+/// of proxies.
+pub(crate) fn has_no_named_locks(error: &sqlx::Error) -> bool {
+    matches!(server_code(error), Some(1305 | 1235 | 1105))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

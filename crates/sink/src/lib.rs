@@ -47,6 +47,7 @@ mod warn_once;
 pub mod internals;
 
 pub use binlog_archive::UploadOptions;
+pub use checkpoint::checkpoint_of_row;
 pub use ddl::recycle_bin::RecycleBin;
 pub use ddl::scope::DdlScope;
 pub use error::{Error, ErrorLocation, shorten_sql};

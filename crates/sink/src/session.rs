@@ -8,12 +8,12 @@ use sqlx::mysql::MySqlRow;
 use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection, SqliteRow};
 use sqlx::{AssertSqlSafe, ConnectOptions, Connection as _, Row as _};
 
-use crate::ddl::dialect::{DbKind, Dialect};
+use crate::ddl::dialect::{DbKind, Dialect, VERSION};
 use crate::ddl::plan;
 use crate::ddl::recycle_bin::BinContents;
 use crate::dml::statement;
 use crate::error::shorten_sql;
-use crate::error_class::{ErrorClass, classify, server_code};
+use crate::error_class::{ErrorClass, classify, has_no_named_locks, server_code};
 use crate::mysql::session::connection::{Backoff, Connection, TimeLimit};
 use crate::mysql::session::describe;
 use crate::mysql::work::ddl::{ALREADY_DONE, MISSING_OBJECT, MULTIPLE_PRIMARY_KEYS};
@@ -34,6 +34,7 @@ const UNSUPPORTED_STATEMENT: [u32; 4] = [1064, 1235, 1289, 1478];
 pub struct Session {
     backend: Backend,
     kind: DbKind,
+    warnings: WarnOnce,
 }
 
 #[derive(Debug)]
@@ -71,8 +72,8 @@ impl Session {
                 let mut connection = Connection::new(server);
                 connection.open().await?;
                 let backend = Backend::MySql(Box::new(connection));
-                let mut session = Session { backend, kind: DbKind::MySql };
-                let version = session.fetch_texts("SELECT VERSION()").await?;
+                let mut session = Session { backend, kind: DbKind::MySql, warnings: WarnOnce::default() };
+                let version = session.fetch_texts(&format!("SELECT {VERSION}")).await?;
                 let version = version.first().and_then(|r| r.first().cloned().flatten()).unwrap_or_default();
                 session.kind = DbKind::of_version(&version);
                 Ok(session)
@@ -86,7 +87,7 @@ impl Session {
                 let connect_error =
                     |source| Error::Connect { destination: path.display().to_string(), source };
                 let backend = Backend::Sqlite(Box::new(settings.connect().await.map_err(connect_error)?));
-                Ok(Session { backend, kind: DbKind::Sqlite })
+                Ok(Session { backend, kind: DbKind::Sqlite, warnings: WarnOnce::default() })
             }
         }
     }
@@ -180,14 +181,24 @@ impl Session {
 
     /// Takes the server's lock of this name, or keeps it. Returns false if another connection keeps it for
     /// `wait_seconds`. The lock ends with the connection, which the server closes after `idle_seconds` without a
-    /// statement. Returns true if the server has no such locks. Not for SQLite.
-    pub async fn lock(&mut self, name: &str, wait_seconds: u32, idle_seconds: u32) -> bool {
+    /// statement. If the server has no such locks, warns once and returns true. Not for SQLite.
+    ///
+    /// # Errors
+    /// If the server does not say who has the lock.
+    pub async fn lock(&mut self, name: &str, wait_seconds: u32, idle_seconds: u32) -> Result<bool, Error> {
         if let Err(error) = self.execute(&format!("SET SESSION wait_timeout = {idle_seconds}")).await {
             tracing::debug!(%error, "the server does not accept another wait_timeout");
         }
         let sql = format!("SELECT GET_LOCK({}, {wait_seconds})", literal::text(name));
-        let answer = self.fetch_number(&sql).await;
-        answer.inspect_err(|error| tracing::debug!(%error, "the server has no such locks")).ok() != Some(0)
+        match self.fetch_number(&sql).await {
+            Err(Error::SessionStatement { source, .. }) if has_no_named_locks(&source) => {
+                self.warnings.report(format!(
+                    "the server has no named locks ({source}). Make sure that no second process does the same work there"
+                ));
+                Ok(true)
+            }
+            answer => Ok(answer? != 0),
+        }
     }
 
     /// Runs a DDL. Unqualified names belong to `database`. `in_doubt`: the DDL may have run before.

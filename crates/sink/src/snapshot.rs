@@ -54,7 +54,7 @@ impl SnapshotReader {
         let (connection, _) =
             connected.map_err(|source| Error::Connect { destination: server.to_string(), source })?;
         let mut reader = SnapshotReader { connection, kind: DbKind::MySql, position: None };
-        let version = reader.fetch("SELECT VERSION()").await?;
+        let version = reader.fetch(&format!("SELECT {}", crate::ddl::dialect::VERSION)).await?;
         reader.kind = DbKind::of_version(&first_text(version).unwrap_or_default());
         for variable in ["net_write_timeout", "wait_timeout"] {
             if let Err(error) = reader.run(&format!("SET SESSION {variable} = {MAX_TIMEOUT_SECONDS}")).await {
@@ -119,6 +119,20 @@ impl SnapshotReader {
             Some(present) if self.read_at(CommitTs::new(present)).await? => Ok(()),
             _ => Err(with_statement(PRESENT_TS)(sqlx::Error::RowNotFound)),
         }
+    }
+
+    /// Returns the JSON of the DDL jobs that TiDB was running at the moment of the snapshot.
+    ///
+    /// # Errors
+    /// Before TiDB 6.2, and if the account may not read `mysql.tidb_ddl_job`.
+    pub async fn running_ddl_jobs(&mut self) -> Result<Vec<String>, Error> {
+        Ok(self
+            .fetch("SELECT job_meta FROM mysql.tidb_ddl_job")
+            .await?
+            .into_iter()
+            .flatten()
+            .flatten()
+            .collect())
     }
 
     /// Returns the names of all databases.

@@ -6,10 +6,8 @@
 use binlog_sink::{Destination, Session};
 
 use crate::error::Error;
-use crate::restore::table::{DRILL_TABLE, LOAD_TABLES, RestoreTable, SCHEMA};
+use crate::restore::table::{DRILL_LOCK, DRILL_TABLE, LOAD_TABLES, RestoreTable, SCHEMA};
 
-/// The lock that a drill holds on its server.
-const LOCK: &str = "tidb_binlog_reparo_drill";
 /// The session's idle timeout in seconds (one year). The session is idle for the whole restore.
 const WAIT_TIMEOUT: u32 = 31_536_000;
 
@@ -52,10 +50,12 @@ impl Scratch {
             )));
         }
         scratch.execute(&format!("CREATE DATABASE IF NOT EXISTS `{SCHEMA}` CHARACTER SET utf8mb4")).await?;
-        scratch.execute(&format!("CREATE TABLE {table} (name VARCHAR(64)) CHARACTER SET utf8mb4")).await?;
+        // Some servers refuse tables without a primary key.
+        let columns = "(name VARCHAR(64) PRIMARY KEY) CHARACTER SET utf8mb4 COLLATE utf8mb4_bin";
+        scratch.execute(&format!("CREATE TABLE {table} {columns}")).await?;
         for name in names {
             let name = scratch.session.text_literal(name);
-            scratch.execute(&format!("INSERT INTO {table} VALUES ({name})")).await?;
+            scratch.execute(&format!("REPLACE INTO {table} VALUES ({name})")).await?;
         }
         Ok(scratch)
     }
@@ -65,7 +65,7 @@ impl Scratch {
         {
             tracing::debug!(%error, "the server does not accept another wait_timeout");
         }
-        let locked = self.session.fetch_number(&format!("SELECT GET_LOCK('{LOCK}', 0)")).await;
+        let locked = self.session.fetch_number(&format!("SELECT GET_LOCK('{DRILL_LOCK}', 0)")).await;
         match locked.map_err(drill_error)? {
             0 => Err(Error::Config("another drill is running on this server".to_owned())),
             _ => Ok(()),
@@ -80,13 +80,14 @@ impl Scratch {
     }
 
     async fn drop_databases(&mut self) -> Result<(), Error> {
+        // Lock first: a restore may be writing into one of these databases.
+        let mut restore_table = RestoreTable::open(&self.destination).await?;
         let table = self.session.quoted_table_name(SCHEMA, DRILL_TABLE);
         let names =
             self.session.fetch_texts(&format!("SELECT name FROM {table}")).await.map_err(drill_error)?;
         for name in names.into_iter().flatten().flatten() {
             self.execute(&format!("DROP DATABASE IF EXISTS `{}`", name.replace('`', "``"))).await?;
         }
-        let mut restore_table = RestoreTable::open(&self.destination).await?;
         restore_table.delete_all().await?;
         restore_table.close().await;
         for name in LOAD_TABLES {
@@ -108,15 +109,30 @@ mod tests {
 
     use super::*;
 
+    fn destination(port: u16) -> Destination {
+        let (host, user) = ("127.0.0.1".to_owned(), "root".to_owned());
+        Destination::MySql(MySqlDestination { host, port, user, ..MySqlDestination::default() })
+    }
+
+    #[tokio::test]
+    async fn a_restore_after_a_killed_drill_keeps_its_databases() {
+        let server = Mariadb::start().unwrap();
+        let (destination, names) = (destination(server.port()), ["shop_restored".to_owned()]);
+        let mut killed = Scratch::reserve(&destination, &names).await.unwrap();
+        killed.execute("DO RELEASE_LOCK('tidb_binlog_reparo_drill')").await.unwrap();
+        let mut restore = RestoreTable::open(&destination).await.unwrap();
+        restore.forget_killed_drill().await.unwrap();
+        server.sql("CREATE DATABASE shop_restored").unwrap();
+        restore.close().await;
+        let refusal = Scratch::reserve(&destination, &names).await.unwrap_err().to_string();
+        assert!(refusal.contains("already has a database shop_restored"), "{refusal}");
+    }
+
     #[tokio::test]
     async fn databases_with_odd_names_are_dropped() {
         let server = Mariadb::start().unwrap();
-        let destination = Destination::MySql(MySqlDestination {
-            host: "127.0.0.1".to_owned(),
-            port: server.port(),
-            user: "root".to_owned(),
-            ..MySqlDestination::default()
-        });
+        server.sql("SET GLOBAL innodb_force_primary_key = ON").unwrap();
+        let destination = destination(server.port());
         let scratch = Scratch::reserve(&destination, &[r"odd\b'`".to_owned()]).await.unwrap();
         server.sql(r"CREATE DATABASE `odd\b'```").unwrap();
         scratch.remove().await.unwrap();

@@ -26,6 +26,8 @@ pub(crate) const UNDO_TABLE: &str = "undo";
 pub(crate) const ACTIONS_TABLE: &str = "actions";
 /// The table that remembers the databases of a drill. Restores leave it alone.
 pub(crate) const DRILL_TABLE: &str = "drill";
+/// The lock that a drill holds on its server.
+pub(crate) const DRILL_LOCK: &str = "tidb_binlog_reparo_drill";
 /// The tables that remember how much of a backup is loaded. Restores leave them alone.
 pub(crate) const LOAD_TABLES: [&str; 3] = ["load", "load_files", "load_batches"];
 /// Wait this long for the lock. After a restore was killed, the server releases the lock with a short delay.
@@ -89,9 +91,10 @@ impl RestoreTable {
             let table = restore_table.session.quoted_table_name(SCHEMA, "checkpoint");
             let sql = format!("SELECT checkPoint FROM {table} WHERE clusterID = '{cluster}'");
             let rows = restore_table.session.fetch_texts(&sql).await.map_err(table_error)?;
-            let text = rows.into_iter().flatten().flatten().next().unwrap_or_default();
-            let checkpoint: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
-            position = checkpoint.get("commitTS").and_then(serde_json::Value::as_u64).map(CommitTs::new);
+            if let Some(text) = rows.into_iter().flatten().flatten().next() {
+                let checkpoint = binlog_sink::checkpoint_of_row(cluster.0, &text).map_err(table_error)?;
+                position = checkpoint.map(|checkpoint| checkpoint.commit_ts);
+            }
         }
         restore_table.close().await;
         Ok(position)
@@ -155,7 +158,15 @@ impl RestoreTable {
     /// # Errors
     /// [`Error::RestoreInProgress`] if another restore has taken the lock since.
     pub(crate) async fn keep_lock(&mut self) -> Result<(), Error> {
-        if self.last_used_at.elapsed() < KEEP_ALIVE_INTERVAL { Ok(()) } else { self.lock(0).await }
+        if self.last_used_at.elapsed() < KEEP_ALIVE_INTERVAL { Ok(()) } else { self.renew_lock().await }
+    }
+
+    /// Takes the lock again. An outage is no error here, because the statements that write wait for the server.
+    async fn renew_lock(&mut self) -> Result<(), Error> {
+        match self.lock(0).await {
+            Err(Error::RestoreTable { source }) if source.is_retryable() => Ok(()),
+            result => result,
+        }
     }
 
     async fn execute(&mut self, sql: &str) -> Result<(), Error> {
@@ -177,11 +188,34 @@ impl RestoreTable {
     /// Records the start of a new restore, and deletes the progress of earlier ones. Writes the row first, so that
     /// `-continue` still finds the start after a crash between the two steps.
     pub(crate) async fn save_start(&mut self, row: &mut RestoreRow) -> Result<(), Error> {
+        self.forget_killed_drill().await?;
         row.stage = Stage::Requested;
         self.write_row(row).await?;
         self.drop_tables(false).await?;
         row.stage = Stage::Started;
         self.write_row(row).await
+    }
+
+    /// Drops the list of databases that a killed drill has left. The next drill would otherwise take the progress and
+    /// the databases of this restore for that drill's, and delete them.
+    pub(crate) async fn forget_killed_drill(&mut self) -> Result<(), Error> {
+        let session = &mut self.session;
+        if session.is_sqlite() || !session.has_table(SCHEMA, DRILL_TABLE).await.map_err(table_error)? {
+            return Ok(());
+        }
+        if !session.lock(DRILL_LOCK, 0, WAIT_TIMEOUT).await.map_err(table_error)? {
+            // This restore is the drill's own.
+            return Ok(());
+        }
+        let table = session.quoted_table_name(SCHEMA, DRILL_TABLE);
+        let names = session.fetch_texts(&format!("SELECT name FROM {table}")).await.map_err(table_error)?;
+        let names: Vec<String> = names.into_iter().flatten().flatten().collect();
+        tracing::warn!(
+            "a killed drill may have left these databases, and no drill will drop them: {}",
+            names.join(", ")
+        );
+        self.execute(&format!("DROP TABLE {table}")).await?;
+        self.execute(&format!("DO RELEASE_LOCK('{DRILL_LOCK}')")).await
     }
 
     /// Drops the sink's tables. If `drop_restore_table` is set, drops the restore table, too.
@@ -217,7 +251,7 @@ impl RestoreTable {
     /// # Errors
     /// [`Error::RestoreInProgress`] if another restore has started since.
     pub(crate) async fn finish(mut self, row: &RestoreRow) -> Result<(), Error> {
-        self.lock(0).await?;
+        self.renew_lock().await?;
         self.write_row(row).await?;
         self.close().await;
         Ok(())
@@ -234,7 +268,7 @@ impl RestoreTable {
 /// # Errors
 /// [`Error::RestoreInProgress`] if another connection keeps the lock for `timeout_seconds`.
 pub(crate) async fn lock_server(session: &mut Session, timeout_seconds: u32) -> Result<(), Error> {
-    if session.lock(SCHEMA, timeout_seconds, WAIT_TIMEOUT).await {
+    if session.lock(SCHEMA, timeout_seconds, WAIT_TIMEOUT).await.map_err(table_error)? {
         Ok(())
     } else {
         Err(Error::RestoreInProgress)

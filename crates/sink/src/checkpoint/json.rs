@@ -34,6 +34,15 @@ pub(crate) fn parse_checkpoint(text: &str) -> Result<(Option<Checkpoint>, TsMap)
     Ok(((commit_ts != 0).then_some(checkpoint), row.ts_map.unwrap_or_default()))
 }
 
+/// Reads the text in a cluster's row of the checkpoint table. `None`: nothing was applied yet.
+///
+/// # Errors
+/// If the text is not a checkpoint.
+pub fn checkpoint_of_row(cluster: u64, text: &str) -> Result<Option<Checkpoint>, crate::Error> {
+    let invalid = |reason| crate::Error::InvalidCheckpoint { cluster, reason, text: text.to_owned() };
+    Ok(parse_checkpoint(text).map_err(invalid)?.0)
+}
+
 /// Serializes a checkpoint. Keeps the original's field order, because users' scripts compare the text.
 pub(crate) fn checkpoint_json(checkpoint: &Checkpoint, ts_map: &TsMap) -> String {
     format!(

@@ -6,4 +6,5 @@ mod fuzz;
 mod json;
 
 pub(crate) use file::FileCheckpoint;
+pub use json::checkpoint_of_row;
 pub(crate) use json::{TsMap, checkpoint_json, parse_checkpoint};

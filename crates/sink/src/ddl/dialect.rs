@@ -6,6 +6,10 @@ use binlog_types::Zone;
 
 use crate::warn_once::WarnOnce;
 
+/// An expression for the server's version. TiDB's `server-version` can replace its own text, so a comment that only TiDB
+/// runs adds its name. See <https://docs.pingcap.com/tidb/stable/comment-syntax/#tidb-specific-comment-syntax>.
+pub(crate) const VERSION: &str = "CONCAT(VERSION() /*T! , ' TiDB' */)";
+
 /// The database system of the destination.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DbKind {
@@ -16,7 +20,7 @@ pub(crate) enum DbKind {
 }
 
 impl DbKind {
-    /// Recognises the system by the result of `VERSION()`.
+    /// Recognises the system by the result of [`VERSION`].
     pub(crate) fn of_version(version: &str) -> Self {
         match version {
             _ if version.contains("TiDB") => DbKind::TiDb,

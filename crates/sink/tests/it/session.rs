@@ -201,3 +201,19 @@ async fn each_checkpoint_has_its_own_progress() {
         open("checkpoint", true).await.apply(events(c)).await.unwrap();
     }
 }
+
+/// As MySQL 5.7 with its own certificates.
+#[tokio::test]
+async fn a_server_with_only_old_ciphers_is_reached_unless_tls_is_demanded() {
+    let authority = binlog_testkit::Authority::new("ca").unwrap();
+    let files = authority.issue("server", "127.0.0.1").unwrap();
+    let (cert, key) =
+        (format!("--ssl-cert={}", files.cert.display()), format!("--ssl-key={}", files.key.display()));
+    let server =
+        Mariadb::start_with(&[&cert, &key, "--tls-version=TLSv1.2", "--ssl-cipher=ECDHE-ECDSA-AES256-SHA"])
+            .unwrap();
+    let mut destination = mysql(&server);
+    binlog_sink::Session::open(&Destination::MySql(destination.clone())).await.unwrap().close().await;
+    destination.tls.ssl_ca = authority.ca().display().to_string();
+    assert!(binlog_sink::Session::open(&Destination::MySql(destination)).await.is_err());
+}

@@ -138,3 +138,21 @@ async fn idle_connections_stay_open() {
         assert_ne!(holder.trim(), "0", "the lock is lost");
     }
 }
+
+#[tokio::test]
+async fn an_unreadable_checkpoint_and_a_failed_lock_are_errors() {
+    let server = binlog_testkit::Mariadb::start().unwrap();
+    let destination = destination(&server);
+    server.sql(
+        "CREATE DATABASE tidb_binlog_reparo; CREATE TABLE tidb_binlog_reparo.checkpoint (clusterID BIGINT, checkPoint TEXT);
+         INSERT INTO tidb_binlog_reparo.checkpoint VALUES (7, '{\"commitTS\":')",
+    ).unwrap();
+    let error = RestoreTable::read_checkpoint(&destination, ClusterId(7)).await.unwrap_err();
+    assert!(
+        matches!(error, Error::RestoreTable { source: binlog_sink::Error::InvalidCheckpoint { .. } }),
+        "{error}"
+    );
+    let mut session = Session::open(&destination).await.unwrap();
+    // The server answers NULL for this name.
+    assert!(session.lock("", 0, 60).await.is_err());
+}

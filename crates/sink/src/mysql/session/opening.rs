@@ -178,6 +178,11 @@ pub(crate) async fn open(
     .await
 }
 
+/// sqlx reports the errors of rustls as invalid data.
+fn is_failed_handshake(error: &sqlx::Error) -> bool {
+    matches!(error, sqlx::Error::Io(error) if error.kind() == std::io::ErrorKind::InvalidData)
+}
+
 async fn connect(destination: &MySqlDestination) -> sqlx::Result<MySqlConnection> {
     let tls = &destination.tls;
     let mut options = MySqlConnectOptions::new()
@@ -202,7 +207,17 @@ async fn connect(destination: &MySqlDestination) -> sqlx::Result<MySqlConnection
         Some(path) => options.socket(path),
         None => options.host(&destination.host).port(destination.port),
     };
-    let mut connection = options.connect().await?;
+    let mut connection = match Box::pin(options.connect()).await {
+        // MySQL 5.7 offers TLS, but no cipher that rustls accepts. Nobody has asked for TLS here.
+        Err(error) if !tls.is_on() && is_failed_handshake(&error) => {
+            static WARNING: std::sync::Once = std::sync::Once::new();
+            WARNING.call_once(
+                || tracing::warn!(%error, "cannot agree on TLS with {destination}; connecting without it"),
+            );
+            Box::pin(options.ssl_mode(MySqlSslMode::Disabled).connect()).await?
+        }
+        connected => connected?,
+    };
     for statement in REQUIRED_SETTINGS {
         sqlx::raw_sql(statement).execute(&mut connection).await?;
     }

@@ -27,7 +27,10 @@ impl Server {
         connection.open().await?;
         let sink_error = Error::cannot("ask the server for its version");
         let rows = connection
-            .fetch("SELECT VERSION(), @@max_allowed_packet, @@global.time_zone")
+            .fetch(&format!(
+                "SELECT {}, @@max_allowed_packet, @@global.time_zone",
+                crate::ddl::dialect::VERSION
+            ))
             .await
             .map_err(&sink_error)?;
         let row = rows.first().ok_or_else(|| sink_error(sqlx::Error::RowNotFound))?;

@@ -39,11 +39,12 @@ impl ServerState {
         let asked = Instant::now();
         let mut properties: HashMap<String, String> = HashMap::new();
         for sql in [
-            "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('hostname', 'port', 'server_id', 'server_uuid', 'version', \
+            "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('hostname', 'port', 'server_id', 'server_uuid', \
              'group_replication_group_name', 'innodb_flush_log_at_trx_commit')",
+            &format!("SELECT 'version', {}", crate::ddl::dialect::VERSION),
             "SHOW GLOBAL STATUS WHERE Variable_name IN ('Uptime', 'wsrep_cluster_state_uuid')",
         ] {
-            for row in sqlx::raw_sql(sql).fetch_all(&mut *connection).await? {
+            for row in sqlx::raw_sql(sqlx::AssertSqlSafe(sql)).fetch_all(&mut *connection).await? {
                 let name: String = row.try_get_unchecked(0)?;
                 properties.insert(name.to_ascii_lowercase(), row.try_get_unchecked(1)?);
             }

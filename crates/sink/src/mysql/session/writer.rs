@@ -13,13 +13,10 @@
 use sqlx::mysql::{MySqlConnection, MySqlRow};
 use sqlx::{AssertSqlSafe, Row as _};
 
-use crate::ddl::dialect::DbKind;
-use crate::error_class::server_code;
+use crate::ddl::dialect::{DbKind, VERSION};
+use crate::error_class::has_no_named_locks;
 use crate::mysql::session::opening;
 use crate::sql::literal;
-
-/// Error codes: unknown function, unsupported function, and the general code of proxies.
-const NO_NAMED_LOCKS: [u32; 3] = [1305, 1235, 1105];
 
 /// One sink's right to write.
 #[derive(Debug)]
@@ -48,7 +45,9 @@ impl Writer {
         table: &str,
         cluster: u64,
     ) -> sqlx::Result<Self> {
-        let row = sqlx::raw_sql("SELECT UUID(), VERSION()").fetch_one(&mut *session).await?;
+        let row = sqlx::raw_sql(AssertSqlSafe(format!("SELECT UUID(), {VERSION}")))
+            .fetch_one(&mut *session)
+            .await?;
         let (id, version): (String, String) = (row.try_get_unchecked(0)?, row.try_get_unchecked(1)?);
         // The name of a lock has at most 64 characters.
         let prefix =
@@ -109,9 +108,7 @@ async fn fetch(session: &mut MySqlConnection, sql: String) -> sqlx::Result<Vec<M
 
 async fn fetch_unless_unsupported(session: &mut MySqlConnection, sql: String) -> sqlx::Result<Vec<MySqlRow>> {
     match fetch(session, sql).await {
-        Err(error) if server_code(&error).is_some_and(|code| NO_NAMED_LOCKS.contains(&code)) => {
-            Ok(Vec::new())
-        }
+        Err(error) if has_no_named_locks(&error) => Ok(Vec::new()),
         result => result,
     }
 }
