@@ -13,6 +13,9 @@ use crate::backup::{Backup, BackupKind, TableName, checked_tso};
 const MAX_META_BYTES: u64 = 2 << 30;
 /// The most metadata files that are read for the list of tables.
 const MAX_META_FILES: usize = 1000;
+/// BR saves the system tables in databases with this prefix, and drops these after a restore. See `TemporaryDBName` in
+/// <https://github.com/pingcap/tidb/blob/v6.5.0/br/pkg/utils/schema.go>.
+const TEMPORARY_DATABASE: &str = "__TiDB_BR_Temporary_";
 
 /// The metadata of TiDB's backup tool BR: the fields of `backup.BackupMeta` that are needed.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -93,6 +96,7 @@ fn parse(bytes: &[u8], dir: &Location) -> Result<Backup, String> {
         Some(Err(why)) => format!(" (its list of tables is incomplete: {why})"),
         _ => String::new(),
     };
+    schemas.retain(|s| !json_name(&s.db, "db_name").is_some_and(|name| name.starts_with(TEMPORARY_DATABASE)));
     let table_count = schemas.iter().filter(|s| !s.table.is_empty()).count();
     let mut databases: Vec<String> = schemas.iter().filter_map(|s| json_name(&s.db, "db_name")).collect();
     databases.sort();
@@ -164,11 +168,15 @@ mod tests {
             db: br#"{"id":2,"db_name":{"O":"Shop","L":"shop"}}"#.to_vec(),
             table: br#"{"name":{"O":"t"}}"#.to_vec(),
         };
+        let system = Schema {
+            db: br#"{"id":1,"db_name":{"O":"__TiDB_BR_Temporary_mysql"}}"#.to_vec(),
+            table: br#"{"name":{"O":"user"}}"#.to_vec(),
+        };
         let meta = BackupMeta {
             cluster_id: 7,
             start_version: TSO,
             end_version: TSO,
-            schemas: vec![schema],
+            schemas: vec![system, schema],
             ..BackupMeta::default()
         };
         let mut bytes = meta.encode_to_vec();

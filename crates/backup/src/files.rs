@@ -96,13 +96,16 @@ impl BackupFiles {
         }
         // Keyed by file name stem, not by table name, because tools encode names differently.
         let mut tables: BTreeMap<String, BackupTable> = BTreeMap::new();
-        let mut data_files = Vec::new();
+        let (mut data_files, mut unknown_files) = (Vec::new(), Vec::new());
         let mut database_stems: Vec<(String, String)> = Vec::new();
         // The order of the names puts a database's file before the files of its tables.
         for (name, bytes) in dir.list().map_err(Error::reading(dir))?.files {
             let location = dir.join(&name);
             let parsed = file_name::parse(&name).map_err(|why| Error::invalid(&location, why))?;
-            let Some((stem, content)) = parsed else { continue };
+            let Some((stem, content)) = parsed else {
+                unknown_files.push(name);
+                continue;
+            };
             match content {
                 Content::Database => {
                     let statement = read_create(&location)?;
@@ -128,6 +131,11 @@ impl BackupFiles {
                 }
                 Content::Unsupported => backup.unsupported_files.push(name),
             }
+        }
+        if let Some(name) = unknown_files.iter().find(|name| may_have_rows(name, &tables)) {
+            let why = "it may have rows of a table, but reparo reads only SQL and CSV. Write the backup again with --filetype sql, \
+                       or move the file away if it has no rows";
+            return Err(Error::invalid(&dir.join(name), why));
         }
         for (stem, file) in data_files {
             let Some(table) = table_of(&mut tables, &stem) else {
@@ -229,6 +237,14 @@ fn table_of<'a>(tables: &'a mut BTreeMap<String, BackupTable>, stem: &str) -> Op
     tables.get_mut(name)
 }
 
+/// Whether a file of an unknown kind is named like rows of one of the tables, as `shop.orders.000000000.parquet` is.
+/// A file that belongs to a known one, such as `shop.orders.sql.md5`, is not.
+fn may_have_rows(name: &str, tables: &BTreeMap<String, BackupTable>) -> bool {
+    let mut stems = name.match_indices('.').filter_map(|(dot, _)| name.get(..dot));
+    !stems.clone().any(|stem| matches!(file_name::parse(stem), Ok(Some(_))))
+        && stems.any(|stem| tables.contains_key(stem))
+}
+
 #[cfg(test)]
 mod tests {
     use std::fs;
@@ -284,6 +300,20 @@ mod tests {
         );
         let table = &BackupFiles::read(dir.path()).unwrap().tables[0];
         assert_eq!((table.database.as_str(), table.name.as_str(), table.files.len()), ("we.ird", "a.b", 1));
+    }
+
+    #[test]
+    fn rows_in_an_unknown_format_are_refused() {
+        let dir = tempfile::tempdir().unwrap();
+        let schema = ("shop.orders-schema.sql", "CREATE TABLE `orders` (a INT);");
+        write(
+            dir.path(),
+            &[schema, ("shop.orders.0.sql", ""), ("shop.orders.0.sql.md5", ""), ("notes.txt", "")],
+        );
+        assert_eq!(BackupFiles::read(dir.path()).unwrap().tables.len(), 1);
+        write(dir.path(), &[("shop.orders.000000000.snappy.parquet", "PAR1")]);
+        let error = BackupFiles::read(dir.path()).unwrap_err().to_string();
+        assert!(error.contains("snappy.parquet") && error.contains("only SQL and CSV"), "{error}");
     }
 
     #[test]
