@@ -21,9 +21,9 @@ pub(crate) async fn announce(range: &RangeSettings, moment: Option<CommitTs>) {
     }
     let is_literal = |name: &&String| !name.contains(['*', '?', '~']);
     let table = range.required_names.tables.iter().find(is_literal).map_or("DB.TABLE", String::as_str);
-    let database = table.split_once('.').map_or("DB", |(database, _)| database);
+    let database = split_name(table).0;
     let database = match range.required_names.databases.iter().find(is_literal) {
-        Some(named) if table == "DB.TABLE" => named.as_str(),
+        Some(named) if table == "DB.TABLE" => named.clone(),
         _ => database,
     };
     tracing::info!(
@@ -32,7 +32,7 @@ pub(crate) async fn announce(range: &RangeSettings, moment: Option<CommitTs>) {
     );
     tracing::info!("  to read rows: {}", select_statement(table, moment));
     tracing::info!("  after DROP or TRUNCATE TABLE: {}", table_statement(table));
-    tracing::info!("  after DROP DATABASE: {}", database_statement(database));
+    tracing::info!("  after DROP DATABASE: {}", database_statement(&database));
 }
 
 /// Returns a line of advice for each lost table that TiDB can still recover.
@@ -77,8 +77,10 @@ fn recovery(table: &str, cause: &str, commit_ts: CommitTs) -> String {
             format!("TiDB still has {table} as it was before that: {}", table_statement(table))
         }
         "was dropped with its database" => {
-            let database = table.split_once('.').map_or(table, |(database, _)| database);
-            format!("TiDB still has the database as it was before that: {}", database_statement(database))
+            format!(
+                "TiDB still has the database as it was before that: {}",
+                database_statement(&split_name(table).0)
+            )
         }
         _ => format!(
             "TiDB still has the rows of before that: {}",
@@ -91,14 +93,30 @@ fn quoted(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
 
+/// Returns `database.table`. A database whose name has a dot is quoted, so that the two names can be told apart.
+pub(crate) fn full_name(database: &str, table: &str) -> String {
+    let needs_quotes = database.contains('.') || database.starts_with('`');
+    format!("{}.{table}", if needs_quotes { quoted(database) } else { database.to_owned() })
+}
+
+/// Takes a [`full_name`] apart.
+fn split_name(name: &str) -> (String, &str) {
+    let is_quoted = name.starts_with('`');
+    let is_outside =
+        |(at, _): &(usize, &str)| !is_quoted || name[..*at].matches('`').count().is_multiple_of(2);
+    let Some((dot, _)) = name.match_indices('.').find(is_outside) else { return ("DB".to_owned(), name) };
+    let database = &name[..dot];
+    let unquoted = database.strip_prefix('`').and_then(|rest| rest.strip_suffix('`'));
+    (unquoted.map_or(database.to_owned(), |inner| inner.replace("``", "`")), &name[dot + 1..])
+}
+
 fn quoted_table(table: &str) -> String {
-    table
-        .split_once('.')
-        .map_or(quoted(table), |(database, table)| format!("{}.{}", quoted(database), quoted(table)))
+    let (database, table) = split_name(table);
+    format!("{}.{}", quoted(&database), quoted(table))
 }
 
 fn table_statement(table: &str) -> String {
-    let name = table.split_once('.').map_or(table, |(_, name)| name);
+    let name = split_name(table).1;
     format!("FLASHBACK TABLE {} TO {};", quoted_table(table), quoted(&format!("{name}{NEW_NAME_SUFFIX}")))
 }
 
@@ -124,6 +142,16 @@ mod tests {
     use binlog_testkit::FakeCluster;
 
     use super::*;
+
+    #[test]
+    fn names_with_dots_stay_whole() {
+        for (database, table, expected) in
+            [("a.b", "c", "`a.b`.`c`"), ("a", "b.c", "`a`.`b.c`"), ("`a.", "t", "```a.`.`t`")]
+        {
+            let statement = table_statement(&full_name(database, table));
+            assert_eq!(statement, format!("FLASHBACK TABLE {expected} TO `{table}_recovered`;"));
+        }
+    }
 
     #[tokio::test]
     async fn statements_are_named_while_tidb_has_the_rows() {

@@ -231,7 +231,7 @@ fn find_replacement(
         // Ignore tables created after the moment, because they are not copied.
         let mut old_tables = tables.into_iter().filter(|table| !created_tables.contains(&full_name(table)));
         if let Some(table) = old_tables.find(|table| is_selected(table)) {
-            let table = format!("{}.{}", table.schema, table.table.name);
+            let table = flashback::full_name(&table.schema, &table.table.name);
             return Some(Replacement { table, cause, commit_ts: ddl.commit_ts });
         }
     }

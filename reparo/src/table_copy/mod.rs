@@ -10,6 +10,7 @@
 mod changes;
 mod definition;
 pub(crate) mod flags;
+mod moment;
 mod report;
 mod settings;
 mod source_table;
@@ -65,10 +66,11 @@ async fn copy(settings: &TableCopySettings, log: &mut ActionLog) -> Result<Table
     let _kept_versions = KeptVersions::of(&mut reader, &settings.range.cluster.tls).await;
     let mut later_changes = None;
     let moment = settings.range.bounds.through;
-    let reads_moment = match moment {
-        Some(moment) => reader.read_at(moment).await.map_err(Error::live_database)?,
-        None => false,
+    let snapshot = match moment {
+        Some(moment) => moment::read_at(&mut reader, moment, &settings.range.tables).await?,
+        None => None,
     };
+    let (moment, reads_moment) = (snapshot.or(moment), snapshot.is_some());
     if !reads_moment {
         reader.read_now().await.map_err(Error::live_database)?;
     }

@@ -112,7 +112,8 @@ impl UndoBuilder {
                 && tables.is_empty()
                 && self.filter.needs_database(&database.name)
             {
-                let (table, cause) = (format!("{}.*", database.name), "was dropped with its database");
+                let (table, cause) =
+                    (crate::flashback::full_name(&database.name, "*"), "was dropped with its database");
                 self.report.losses.push(Loss { table, cause, commit_ts: ddl.commit_ts });
             }
         }

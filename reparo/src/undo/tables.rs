@@ -72,7 +72,7 @@ impl FollowedTables {
     ) {
         let commit_ts = ddl.commit_ts;
         let mut note_loss = |tables: &mut Self, table: &TableRef, cause: &'static str| {
-            let name = format!("{}.{}", table.schema, table.table.name);
+            let name = crate::flashback::full_name(&table.schema, &table.table.name);
             let followed = tables.tables.get_mut(&table.table.id);
             if followed.is_some() || is_in_range && filter.allows(&table.schema, &table.table.name) {
                 report.losses.push(Loss { table: name.clone(), cause, commit_ts });

@@ -1,0 +1,60 @@
+//! Chooses the snapshot of TiDB that has the tables as they were at a moment.
+//!
+//! A DDL has its commit_ts at the end of its job. But a job that drops something hides it some steps earlier. So just
+//! before that commit_ts, TiDB shows the table as it is after the accident.
+
+use binlog_catalog::TableFilter;
+use binlog_catalog::meta::JobStep;
+use binlog_sink::SnapshotReader;
+use binlog_types::{CommitTs, local_time};
+
+use crate::error::Error;
+
+/// Pins `reader` to `moment`. If a DDL was dropping parts of the selected tables then, takes the last moment before that.
+/// Returns the chosen moment, or None if TiDB no longer has its rows.
+pub(super) async fn read_at(
+    reader: &mut SnapshotReader,
+    moment: CommitTs,
+    selected: &TableFilter,
+) -> Result<Option<CommitTs>, Error> {
+    if !reader.read_at(moment).await.map_err(Error::live_database)? {
+        return Ok(None);
+    }
+    let jobs = match dropping_jobs(reader, selected).await {
+        Ok(jobs) => jobs,
+        Err(error) => {
+            tracing::warn!(%error, "cannot see whether a DDL was running at that moment. If the accident was a DDL, give a time before its statement, and not its commit_ts");
+            return Ok(Some(moment));
+        }
+    };
+    let Some(job) = jobs.iter().min_by_key(|job| job.start_ts()) else { return Ok(Some(moment)) };
+    let (mut whole, mut hidden) = (job.start_ts().raw(), moment.raw());
+    while whole + 1 < hidden {
+        let middle = whole.midpoint(hidden);
+        let is_readable = reader.read_at(CommitTs::new(middle)).await.map_err(Error::live_database)?;
+        let is_same = |other: &JobStep| jobs.iter().any(|job| job.id == other.id);
+        if is_readable
+            && dropping_jobs(reader, selected).await.map_err(Error::live_database)?.iter().any(is_same)
+        {
+            hidden = middle;
+        } else {
+            whole = middle;
+        }
+    }
+    let earlier = CommitTs::new(whole);
+    tracing::warn!(
+        "at {}, a DDL had begun to drop data. The copy has the tables as they were just before that, at {}",
+        local_time(moment.ts()),
+        local_time(earlier.ts())
+    );
+    Ok(reader.read_at(earlier).await.map_err(Error::live_database)?.then_some(earlier))
+}
+
+async fn dropping_jobs(
+    reader: &mut SnapshotReader,
+    selected: &TableFilter,
+) -> Result<Vec<JobStep>, binlog_sink::Error> {
+    let jobs =
+        reader.running_ddl_jobs().await?.into_iter().filter_map(|json| JobStep::parse(json.into()).ok());
+    Ok(jobs.filter(|job| job.hides_data_of(selected)).collect())
+}
