@@ -64,7 +64,10 @@ impl WriterLock {
         let state = Mutex::new(State { renewed_at: Instant::now(), failure: None });
         let holder = Arc::new(Holder { object, url, owner, token, state });
         let taking = Arc::clone(&holder);
-        let version = request::run(async move { taking.take().await })?;
+        let version = request::run(async move {
+            let version = taking.take().await?;
+            taking.check_conditions().await.map(|()| version)
+        })?;
         Ok(WriterLock { renewals: request::spawn(Arc::clone(&holder).renew(version))?, holder })
     }
 
@@ -132,6 +135,18 @@ impl Holder {
         Err(self.unavailable("the lock keeps changing"))
     }
 
+    /// Tries two writes that must fail. Google Cloud Storage, for one, ignores their conditions.
+    async fn check_conditions(&self) -> Result<(), Error> {
+        let wrong = UpdateVersion { e_tag: Some(format!("\"{:032x}\"", 0)), version: None };
+        if self.put(None).await?.is_none() && self.put(Some(wrong)).await?.is_none() {
+            return Ok(());
+        }
+        self.release().await?;
+        let problem = "the store ignores the conditions of writes (If-Match, If-None-Match), so a second writer could replace \
+                       objects. Use a store that supports them";
+        Err(Error::Url { url: self.url.clone(), problem: problem.to_owned() })
+    }
+
     async fn renew(self: Arc<Self>, mut version: UpdateVersion) {
         let mut pause = RENEW_INTERVAL;
         loop {
@@ -187,6 +202,18 @@ impl Holder {
 
     /// Writes the object if it still has the version `previous`. `None`: it has another.
     async fn write(&self, previous: Option<UpdateVersion>) -> Result<Option<UpdateVersion>, Error> {
+        let written = self.put(previous.clone()).await?;
+        let (None, Some(previous)) = (&written, previous) else { return Ok(written) };
+        if self.read().await?.is_none_or(|entry| entry.version.e_tag != previous.e_tag) {
+            return Ok(None);
+        }
+        // The condition was true. Many gateways of Ceph want the ETag without its quotes:
+        // https://github.com/slatedb/slatedb/issues/1818
+        let e_tag = previous.e_tag.map(|tag| tag.trim_matches('"').to_owned());
+        self.put(Some(UpdateVersion { e_tag, ..previous })).await
+    }
+
+    async fn put(&self, previous: Option<UpdateVersion>) -> Result<Option<UpdateVersion>, Error> {
         let started_at = Instant::now();
         // The version is a hash of the content, so each write needs new content.
         let text = format!("{}\n{}\n{:016x}\n", self.owner, self.token, rand::random::<u64>());

@@ -39,6 +39,10 @@ pub enum S3Fault {
     LoseEvery(u64),
     /// Writes are denied.
     ReadOnly,
+    /// A write whose condition is false is answered as a success.
+    IgnoresConditions,
+    /// A write fails if its `If-Match` has quotes, as in Ceph.
+    RefusesQuotes,
 }
 
 /// The server `s3s-fs` with one bucket, `binlog`. It checks signatures. Dropping it stops it.
@@ -153,6 +157,12 @@ async fn answer(state: Arc<State>, request: Request<Incoming>) -> Option<Respons
         S3Fault::Down => return error(503, "ServiceUnavailable"),
         S3Fault::FailEvery(n) if number.is_multiple_of(n) => return error(500, "InternalError"),
         S3Fault::ReadOnly if !is_read => return error(403, "AccessDenied"),
+        S3Fault::RefusesQuotes
+            if !is_read
+                && head.headers.get("if-match").is_some_and(|tag| tag.as_bytes().starts_with(b"\"")) =>
+        {
+            return error(412, "PreconditionFailed");
+        }
         S3Fault::Slow(delay) => tokio::time::sleep(delay).await,
         _ => {}
     }
@@ -164,6 +174,9 @@ async fn answer(state: Arc<State>, request: Request<Incoming>) -> Option<Respons
     let _guard =
         if is_read { Ok(state.one_writer.read().await) } else { Err(state.one_writer.write().await) };
     let response = Box::pin(state.service.call(Request::from_parts(head, Body::from(body)))).await.ok()?;
+    if fault == S3Fault::IgnoresConditions && response.status() == 412 {
+        return Response::builder().header("etag", "\"1\"").body(Body::empty()).ok();
+    }
     let (head, mut body) = response.into_parts();
     let body = body.store_all_limited(usize::MAX).await.ok()?;
     let is_lost = matches!(fault, S3Fault::LoseEvery(n) if number.is_multiple_of(n));

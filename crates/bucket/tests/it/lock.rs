@@ -45,3 +45,21 @@ fn the_lock_of_a_dead_writer_is_taken_over() {
     bucket.create(".lock", b"dead\ntoken\n").unwrap();
     bucket.lock("me").unwrap().check().unwrap();
 }
+
+#[test]
+fn a_store_that_ignores_conditions_is_refused() {
+    let server = S3Server::start();
+    server.set_fault(S3Fault::IgnoresConditions);
+    let refusal = open(&server.url("x")).lock("me").unwrap_err().to_string();
+    assert!(refusal.contains("ignores the conditions"), "{refusal}");
+    assert!(!server.dir().join("x/.lock").exists());
+}
+
+#[test]
+fn a_store_may_want_its_etags_without_quotes() {
+    let server = S3Server::start();
+    server.set_fault(S3Fault::RefusesQuotes);
+    let bucket = open(&server.url("x"));
+    bucket.create(".lock", b"me\nan earlier token\n").unwrap();
+    bucket.lock("me").unwrap().check().unwrap();
+}
