@@ -116,6 +116,7 @@ pub struct Syncer {
     /// Do not replicate these tables.
     pub ignore_table: Vec<TableName>,
     /// mysql, tidb or sqlite.
+    #[serde(deserialize_with = "binlog_cli::lower_case")]
     pub db_type: String,
     /// The opposite of `enable_dispatch`. Takes precedence if both are set.
     pub disable_dispatch: Option<bool>,

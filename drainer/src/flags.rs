@@ -360,7 +360,7 @@ mod tests {
 
     #[test]
     fn the_command_line_reaches_the_settings() {
-        let config = load(&["-c", "4", "-dest-db-type=sqlite", "--dest-path=/x.db", "-L", "debug"]).unwrap();
+        let config = load(&["-c", "4", "-dest-db-type=SQLite", "--dest-path=/x.db", "-L", "debug"]).unwrap();
         assert_eq!((config.syncer.worker_count, config.syncer.db_type.as_str()), (4, "sqlite"));
         assert_eq!((config.syncer.to.path.as_str(), config.log_level.as_str()), ("/x.db", "debug"));
         assert_eq!(config.syncer.ignore_schemas.len(), 3);

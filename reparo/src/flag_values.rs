@@ -69,6 +69,7 @@ pub(crate) struct RangeFlags {
     allow_gaps: bool,
     unknown_ddl: String,
     temp_dir: PathBuf,
+    #[serde(deserialize_with = "binlog_cli::lower_case")]
     dest_type: String,
     time_zone: String,
 }
@@ -277,7 +278,7 @@ impl DestDb {
         let path = &self.password_file;
         if path.as_os_str().is_empty() {
             return Ok(match self.password.as_str() {
-                "" => env(PASSWORD_VARIABLE).unwrap_or_default(),
+                "" => password_in(PASSWORD_VARIABLE, env).unwrap_or_default(),
                 given => given.to_owned(),
             });
         }
@@ -291,10 +292,16 @@ impl DestDb {
     }
 }
 
+/// Returns the password in a variable. People also write its name in capitals.
+fn password_in(variable: &str, env: impl Fn(&str) -> Option<String>) -> Option<String> {
+    env(variable).or_else(|| env(&variable.to_ascii_uppercase()))
+}
+
 /// Where changes are written, or which database is compared with them.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub(crate) struct DestinationFlags {
+    #[serde(deserialize_with = "binlog_cli::lower_case")]
     pub(crate) dest_type: String,
     pub(crate) dest_path: PathBuf,
     sql_dialect: String,
@@ -370,7 +377,7 @@ impl DestinationFlags {
             host: address.host,
             port: address.port,
             user: if user.is_empty() { dest_db.user.clone() } else { user.to_owned() },
-            password: match env(password_variable) {
+            password: match password_in(password_variable, &env) {
                 Some(password) => password,
                 None => dest_db.password(env)?,
             },

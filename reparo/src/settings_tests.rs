@@ -293,6 +293,8 @@ fn a_password_is_not_shown_and_need_not_be_in_the_settings() {
     let env = |name: &str| (name == "Reparo_DEST_DB_PASSWORD").then(|| "of the environment".to_owned());
     let password = |db: &DestDb| db.password(env).map_err(|error| error.to_string());
     assert_eq!(password(&DestDb::default()).unwrap(), "of the environment");
+    let in_capitals = |name: &str| (name == "REPARO_DEST_DB_PASSWORD").then(|| "too".to_owned());
+    assert_eq!(DestDb::default().password(in_capitals).unwrap(), "too");
     let given = || DestDb { password: "given".into(), ..DestDb::default() };
     assert_eq!(password(&given()).unwrap(), "given");
     assert!(!format!("{:?}", given()).contains("given"));

@@ -146,3 +146,11 @@ impl Group {
         Group { note, ..self }
     }
 }
+
+/// Reads a setting that is one of some words, in any case: `db-type = "MySQL"`.
+///
+/// # Errors
+/// If the value is not a text.
+pub fn lower_case<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    serde::Deserialize::deserialize(deserializer).map(|text: String| text.to_ascii_lowercase())
+}

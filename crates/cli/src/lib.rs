@@ -41,7 +41,7 @@ pub use core_dump::prevent_core_dumps;
 pub use data_dir::{DirLock, DirLockError, ReadLock, create_dir, hostname, private_temp_dir, replace_file};
 pub use error_text::error_text;
 pub use exposition::with_go_bucket_bounds;
-pub use flags::{Flag, FlagKind, Group};
+pub use flags::{Flag, FlagKind, Group, lower_case};
 pub use http_guard::{CallRefused, HttpGuard, TokenError, read_token};
 pub use http_server::serve_http;
 pub use log::{LogTo, init_logging, init_terminal_logging, log_welcome};

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs;
-use std::io::{self, Write};
+use std::io::{self, Read as _, Write};
 use std::process::ExitCode;
 
 use serde::de::DeserializeOwned;
@@ -245,8 +245,7 @@ impl Program {
     }
 
     fn merge_file(&self, table: &mut Table, path: &str) -> Result<(), EarlyExit> {
-        let text =
-            fs::read_to_string(path).map_err(|e| self.config_error(format!("cannot read {path}: {e}")))?;
+        let text = read_config(path).map_err(|e| self.config_error(format!("cannot read {path}: {e}")))?;
         // The full error quotes the line, which may contain a password.
         let file: Table = text.parse().map_err(|error: toml::de::Error| {
             let text_before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
@@ -389,6 +388,19 @@ pub(crate) fn go_bool(text: &str) -> Option<bool> {
         "0" | "f" | "F" | "false" | "FALSE" | "False" => Some(false),
         _ => None,
     }
+}
+
+/// Reads a configuration file, which may be a pipe. Parsing needs many times its size in memory.
+fn read_config(path: &str) -> io::Result<String> {
+    const MAX_MIB: u64 = 32;
+    let mut bytes = Vec::new();
+    fs::File::open(path)?.take((MAX_MIB << 20) + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > MAX_MIB << 20 {
+        return Err(io::Error::other(format!(
+            "it has more than {MAX_MIB} MiB, the limit for a configuration file"
+        )));
+    }
+    String::from_utf8(bytes).map_err(|_| io::Error::other("it is not text in UTF-8"))
 }
 
 #[cfg(test)]

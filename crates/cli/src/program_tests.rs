@@ -153,6 +153,12 @@ fn keys_are_known_at_any_depth_and_in_any_case() {
 }
 
 #[test]
+fn an_endless_configuration_file_is_refused() {
+    let error = fatal(load(&["-config", "/dev/zero"]).unwrap_err());
+    assert!(error.contains("more than 32 MiB"), "{error}");
+}
+
+#[test]
 fn no_error_shows_a_password() {
     const DATABASE: Group = Group::new("Database", &[Flag::in_file("db.password", "TEXT", "The password.")]);
     let program = Program { groups: &[DATABASE], ..PROGRAM };

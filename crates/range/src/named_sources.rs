@@ -39,7 +39,9 @@ impl NamedSources {
         for value in values {
             // The list was split at commas, so the further addresses of `pd://A:1,B:2` are values of their own.
             sources.reads_tikv |= value.starts_with(TIKV_SCHEME);
-            let address = value.strip_prefix(PD_SCHEME).or(value.strip_prefix(TIKV_SCHEME));
+            // Not `https://`: without certificates, the connection would be plain against the user's wish.
+            let schemes = [PD_SCHEME, TIKV_SCHEME, "http://"];
+            let address = schemes.iter().find_map(|scheme| value.strip_prefix(scheme));
             let address = address.or((follows_pd && is_address(value)).then_some(value.as_str()));
             follows_pd = address.is_some();
             let shown = without_password(value);
@@ -103,6 +105,12 @@ mod tests {
     fn parse(values: &[&str]) -> Result<NamedSources, String> {
         let values: Vec<String> = values.iter().map(|value| (*value).to_owned()).collect();
         NamedSources::parse(&values).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn pd_can_be_named_as_in_pd_urls() {
+        assert_eq!(parse(&["http://a:2379", "http://b:2379"]), parse(&["pd://a:2379", "b:2379"]));
+        assert_eq!(parse(&["http://a:2379"]).unwrap().pd, ["a:2379"]);
     }
 
     #[test]

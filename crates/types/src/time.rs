@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use jiff::civil::DateTime;
+use jiff::civil::{Date, DateTime};
 use jiff::tz::{AmbiguousOffset, TimeZone};
 use jiff::{Timestamp, Zoned};
 
@@ -48,7 +48,7 @@ pub fn is_plausible_ts(ts: Ts) -> bool {
 ///
 /// - `2026-11-22T12:57:55Z` (RFC 3339)
 /// - `2026-11-22 12:57:55[.123]`, in the time zone `zone`, or with a zone at the end: `+08:00` or
-///   `Europe/Berlin`
+///   `Europe/Berlin`. The date may also be `2026/11/22` or `22 Nov 2026`
 /// - seconds since 1970, with up to 11 digits or as `@SECONDS`
 /// - milliseconds since 1970, with 13 digits
 /// - a TSO
@@ -162,14 +162,55 @@ fn parse_datetime(text: &str, zone: &TimeZone) -> Result<Timestamp, String> {
         return Ok(zoned.timestamp());
     }
     let hint = "write a TSO, 2026-11-22T12:57:55Z, \"2026-11-22 12:57:55 +08:00\", \"2026-11-22 12:57:55 Europe/Berlin\" or seconds since 1970";
-    // A datetime may have a time zone at the end, after a blank.
-    let (datetime, zone) = match text.rsplit_once(' ') {
-        Some((datetime, zone_name)) if datetime.contains(':') => (datetime, parse_zone(zone_name)?),
-        _ => (text, zone.clone()),
+    // Logs have their times in brackets.
+    let text = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
+    let mut words: Vec<&str> = text.split_whitespace().collect();
+    let after_time = words.iter().position(|word| word.contains(':')).map_or(words.len(), |at| at + 1);
+    let zone_words = words.split_off(after_time);
+    let datetime: DateTime = with_iso_date(&words.join(" "))?.parse().map_err(|_| hint.to_owned())?;
+    let in_zone = |zone: &TimeZone| zone.to_ambiguous_zoned(datetime).compatible().map_err(|e| e.to_string());
+    let zoned = match zone_words[..] {
+        [] => in_zone(zone)?,
+        [name] => match with_abbreviation(datetime, zone, name) {
+            Some(zoned) => zoned,
+            None => in_zone(&parse_zone(name)?)?,
+        },
+        // As Go prints it: `+0800 CST`.
+        [offset, _] => in_zone(&parse_offset(offset).ok_or(hint)?)?,
+        _ => return Err(hint.to_owned()),
     };
-    let datetime: DateTime = datetime.parse().map_err(|_| hint.to_owned())?;
-    let zoned = zone.to_ambiguous_zoned(datetime).compatible().map_err(|e| e.to_string())?;
     Ok(zoned.timestamp())
+}
+
+/// Rewrites the dates `2026/12/26` and `26 Dec 2026` at the start of `text` as `2026-12-26`.
+fn with_iso_date(text: &str) -> Result<String, String> {
+    let (first_word, time) = text.split_once(' ').unwrap_or((text, ""));
+    let numbers: Vec<&str> = first_word.split(['/', '.', '-']).collect();
+    if matches!(numbers[..], [first, _, _] if first.len() <= 2) {
+        return Err(
+            "it is ambiguous which number is the month. Begin with the year, as in 2026-02-01".to_owned()
+        );
+    }
+    let words: Vec<&str> = text.splitn(4, ' ').collect();
+    let (day_month_year, later) = words.split_at(words.len().min(3));
+    let with_name = |form| Date::strptime(form, day_month_year.join(" ")).ok();
+    let (date, time) = match with_name("%d %b %Y").or_else(|| with_name("%d %B %Y")) {
+        Some(date) => (date, later.first().copied().unwrap_or_default()),
+        None => match Date::strptime("%Y/%m/%d", first_word) {
+            Ok(date) => (date, time),
+            Err(_) => return Ok(text.to_owned()),
+        },
+    };
+    Ok(format!("{date} {time}").trim_end().to_owned())
+}
+
+/// Returns the time in `zone`, if that zone calls itself `abbreviation` then, such as `CEST`. Abbreviations are not
+/// unique in the world, so those of other zones are not accepted.
+fn with_abbreviation(datetime: DateTime, zone: &TimeZone, abbreviation: &str) -> Option<Zoned> {
+    let readings = [zone.to_ambiguous_zoned(datetime).earlier(), zone.to_ambiguous_zoned(datetime).later()];
+    let fits =
+        |zoned: &Zoned| zoned.datetime() == datetime && zoned.strftime("%Z").to_string() == abbreviation;
+    readings.into_iter().flatten().find(fits)
 }
 
 /// Parses a time zone that a user wrote: `UTC`, `+08:00` or `Asia/Shanghai`.
@@ -191,7 +232,10 @@ fn parse_offset(text: &str) -> Option<TimeZone> {
         b'-' => (-1, &text[1..]),
         _ => return None,
     };
-    let (hours, minutes) = offset.split_once(':').unwrap_or((offset, "0"));
+    let (hours, minutes) = offset
+        .split_once(':')
+        .or(offset.split_at_checked(2).filter(|_| offset.len() == 4))
+        .unwrap_or((offset, "0"));
     let (hours, minutes) = (hours.parse::<i32>().ok()?, minutes.parse::<i32>().ok()?);
     if !(0..=14).contains(&hours) || !(0..60).contains(&minutes) {
         return None;
@@ -246,6 +290,30 @@ fn parse_go_duration(text: &str) -> Option<Duration> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn times_are_read_as_people_and_our_programs_write_them() {
+        let berlin = parse_zone("Europe/Berlin").unwrap();
+        for (text, expected) in [
+            ("2026/12/26 15:10:10.451 +00:00", "2026-12-26T15:10:10.451Z"),
+            ("[2026/12/26 15:10:10.451 +08:00]", "2026-12-26T07:10:10.451Z"),
+            ("2026/12/26 15:10", "2026-12-26T14:10:00.000Z"),
+            ("26 Dec 2026 15:10", "2026-12-26T14:10:00.000Z"),
+            ("1 february 2026", "2026-01-31T23:00:00.000Z"),
+            ("2026-12-26 15:10:10 +0530 IST", "2026-12-26T09:40:10.000Z"),
+            ("2026-10-25 02:30:00 CEST", "2026-10-25T00:30:00.000Z"),
+            ("2026-10-25 02:30:00 CET", "2026-10-25T01:30:00.000Z"),
+        ] {
+            assert_eq!(parse_ts(text, &berlin).map(utc).as_deref(), Ok(expected), "{text}");
+        }
+        for (text, reason) in [
+            ("01/02/2026", "ambiguous"),
+            ("1.2.26 10:00", "ambiguous"),
+            ("2026-12-26 15:10 CST", "unknown time zone"),
+        ] {
+            assert!(parse_ts(text, &berlin).unwrap_err().to_string().contains(reason), "{text}");
+        }
+    }
 
     #[test]
     fn a_time_of_day_is_the_last_one() {
