@@ -30,6 +30,32 @@ pub(crate) fn table_as_it_was(site: &mut Site) -> anyhow::Result<()> {
     bank.close().map(drop)
 }
 
+/// TiDB hides what a DDL drops some steps before the commit_ts that reparo shows for it.
+pub(crate) fn table_before_a_drop(site: &mut Site) -> anyhow::Result<()> {
+    let (source, into) = (site.source.client(), site.client(Target::Mysql));
+    for accident in [
+        "ALTER TABLE gone.t DROP PARTITION p0",
+        "ALTER TABLE gone.t DROP COLUMN note",
+        "DROP TABLE gone.t",
+        "DROP DATABASE gone",
+    ] {
+        [&source, &into].into_iter().try_for_each(crate::site::drop_databases)?;
+        source.sql(
+            "CREATE DATABASE gone; CREATE TABLE gone.t (id INT PRIMARY KEY, note TEXT) PARTITION BY RANGE (id)
+             (PARTITION p0 VALUES LESS THAN (10), PARTITION p1 VALUES LESS THAN MAXVALUE); INSERT INTO gone.t VALUES (1, 'a'), (11, 'b')",
+        )?;
+        let before = site.source.now()?;
+        source.sql(accident)?;
+        let range = [format!("-after-tso={before}"), format!("-stop={}", site.source.now()?)];
+        let events = site.reparo("restore", &[&range[0], &range[1], "-format=json"])?;
+        let ddl: serde_json::Value = serde_json::from_str(events.lines().last().context("no DDL")?)?;
+        let commit_ts = ddl["commit_ts"].as_str().context("no commit_ts")?;
+        reparo(&["restore", "-live", &source.url(), "-db=gone", "-before", commit_ts, "-into", &into.url()])?;
+        expect_contents(&into, &site.truth(before)?).context(accident)?;
+    }
+    Ok(())
+}
+
 pub(crate) fn by_reparo(site: &mut Site) -> anyhow::Result<()> {
     let live = site.source.client().url();
     let back_up = |dir: &Path| reparo(&["backup", "-live", &live, "-out", &dir.to_string_lossy()]);

@@ -13,6 +13,7 @@ mod replay;
 mod replicate;
 mod scenario;
 mod site;
+mod under_writes;
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -47,11 +48,22 @@ fn main() -> anyhow::Result<ExitCode> {
         let tool = |name| Needs { program: Some(name), ..Needs::default() };
         trials.extend([
             live.trial(mode, "a_table_is_copied_as_it_was", Needs::default(), backups::table_as_it_was),
+            live.trial(
+                mode,
+                "a_table_is_copied_from_before_a_drop",
+                Needs::default(),
+                backups::table_before_a_drop,
+            ),
             live.trial(mode, "our_backup_under_writes", Needs::default(), backups::by_reparo),
             live.trial(mode, "dumpling_under_writes", tool("dumpling"), backups::by_dumpling),
             live.trial(mode, "br_under_writes", tool("br"), backups::by_br),
+            live.trial(mode, "a_slow_commit_is_left_alone", Needs::default(), under_writes::slow_commit),
             live.trial(mode, "bank_under_kill_9", Needs::default(), bank::survives_kills),
         ]);
+        // Binlogs have a DDL only at the end of its job: see the limits in docs/guarantees.md.
+        if mode == Mode::Capture {
+            trials.push(live.trial(mode, "ddl_under_writes", Needs::default(), under_writes::ddl));
+        }
     }
     let conclusion = libtest_mimic::run(&Arguments::from_args(), trials);
     // The servers end with the site.
