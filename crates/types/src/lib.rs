@@ -6,6 +6,7 @@
 mod action;
 mod bytesize;
 mod clock;
+mod doubt;
 mod fragment;
 mod gap;
 mod hidden_values;
@@ -19,6 +20,7 @@ mod zone;
 pub use action::{ActionEntry, ActionResult};
 pub use bytesize::{ByteSize, ParseByteSizeError};
 pub use clock::{Clock, ClockHandle, ManualClock, SystemClock};
+pub use doubt::{Doubt, DoubtCause};
 pub use fragment::Fragment;
 pub use gap::{Gap, GapReason, SourceGap};
 pub use hidden_values::{

@@ -1,8 +1,7 @@
 //! Time zones of TiDB sessions.
 
-use jiff::civil::date;
+use jiff::Timestamp;
 use jiff::tz::{Offset, TimeZone};
-use jiff::{SignedDuration, Timestamp};
 
 /// The time zone of a session.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,13 +47,19 @@ impl Zone {
     /// Like [`Zone::offset_at_utc`], for a local time: `local_seconds` is the time that a clock in the zone
     /// shows, in seconds since the clock showed 1970-01-01 00:00.
     ///
-    /// For an ambiguous or nonexistent local time (when clocks are set back or forward), returns the offset in
-    /// effect before the transition.
+    /// A local time can occur twice, or never. This chooses the offset that TiDB does, which uses Go's
+    /// [`time.Date`](https://github.com/golang/go/blob/go1.21.0/src/time/time.go#L1505).
     pub fn offset_at_local(&self, local_seconds: i64) -> Option<i64> {
-        let since_1970 = SignedDuration::from_secs(local_seconds);
-        let local_time = date(1970, 1, 1).at(0, 0, 0, 0).checked_add(since_1970).ok()?;
-        let time = self.rules.as_ref()?.to_ambiguous_zoned(local_time).compatible().ok()?;
-        Some(local_seconds - time.timestamp().as_second())
+        self.offset_at_utc(local_seconds - self.offset_at_utc(local_seconds)?)
+    }
+
+    /// The Unix times at which the offset changes, from 1970 to the end of the type TIMESTAMP in 2038.
+    pub fn transitions(&self) -> Vec<i64> {
+        let transitions = self.rules.iter().flat_map(|rules| rules.following(Timestamp::UNIX_EPOCH));
+        transitions
+            .map(|change| change.timestamp().as_second())
+            .take_while(|at| *at <= i32::MAX.into())
+            .collect()
     }
 }
 
@@ -75,7 +80,7 @@ mod tests {
         }
         // 2024-03-31 02:30 does not exist in Berlin, and 2024-10-27 02:30 exists twice.
         assert_eq!(berlin.offset_at_local(1_711_852_200), Some(3600));
-        assert_eq!(berlin.offset_at_local(1_729_996_200), Some(7200));
+        assert_eq!(berlin.offset_at_local(1_729_996_200), Some(3600));
         let unknown = Zone::of_location("Local", 0).unwrap();
         assert!(
             !unknown.is_known() && unknown.offset_at_utc(0).is_none() && unknown.offset_at_local(0).is_none()
