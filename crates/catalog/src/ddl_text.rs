@@ -40,6 +40,19 @@ pub(crate) fn is_setval(sql: &str) -> bool {
     ["select", "setval"].iter().all(|word| tokens.next().is_some_and(|token| token.is_word(word)))
 }
 
+/// The database, the sequence and the value of `SELECT SETVAL(database.sequence, value)`.
+pub(crate) fn setval(sql: &str) -> Option<(String, String, i64)> {
+    // TiDB quotes the names as the session does, with backticks or double quotes.
+    let name = |token: &Token<'_>| {
+        token.name().unwrap_or_else(|| token.text.trim_matches('"').replace("\"\"", "\""))
+    };
+    let [_, _, _, database, _, sequence, comma, ..] = &tokens(sql).collect::<Vec<_>>()[..] else {
+        return None;
+    };
+    let value = sql.get(comma.end()..)?.trim_end_matches([')', ';']).trim().parse().ok()?;
+    Some((name(database), name(sequence), value))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -67,6 +80,7 @@ mod tests {
     fn setval_is_found_in_any_case() {
         assert!(is_setval("SELECT SETVAL(`d1`.`seq1`, 23);"));
         assert!(is_setval("/* x */ select setval (s, 1)"));
+        assert_eq!(setval("SELECT SETVAL(`d`.`s`, -23);"), Some(("d".into(), "s".into(), -23)));
         assert!(!is_setval("CREATE TABLE setval (a int)"));
     }
 }

@@ -60,6 +60,12 @@ impl SchemaHistory {
     fn derive_exchange(&mut self, job: &Job) -> Vec<TableId> {
         let partitioned = job.changed_objects.iter().find(|o| !o.dropped).map(|o| TableId(o.id));
         let Some(partitioned) = partitioned else { return Vec::new() };
+        // The job names only the database of the plain table. The partitioned one stays where it was.
+        if let Some((parent_id, _)) = self.table_before(partitioned, job.version)
+            && let Some(table) = self.tables.get_mut(&partitioned).and_then(|all| all.get_mut(&job.version))
+        {
+            table.parent_id = parent_id;
+        }
         let by_partitions = || {
             let plain = self.table_before(TableId(job.table_id), job.version)?;
             let (_, before) = self.table_before(partitioned, job.version)?;

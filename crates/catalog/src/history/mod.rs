@@ -1,6 +1,7 @@
 //! Holds all known versions of databases, tables and DDL jobs.
 
 mod derive;
+mod early_jobs;
 mod enforced_indexes;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -10,8 +11,9 @@ use binlog_proto::store::{ObjectKind, SchemaObject};
 use binlog_types::{CommitTs, JobId, SchemaVersion, TableId};
 use bytes::Bytes;
 
-use crate::meta::{Job, job_type, parse_database, parse_table};
+use crate::meta::{Job, job_type, parse_database, parse_table, partition_ids};
 use crate::{Database, Error, Table};
+pub(crate) use early_jobs::EarlyJob;
 use enforced_indexes::EnforcedHistory;
 
 /// One version of an object.
@@ -41,6 +43,8 @@ pub struct SchemaHistory {
     derived: HashMap<JobId, Vec<TableId>>,
     /// The unique indexes that TiDB still enforced during running DDLs.
     enforced: EnforcedHistory,
+    /// The jobs that have taken effect before their end, by table.
+    early_jobs: HashMap<TableId, Vec<EarlyJob>>,
     complete: SchemaVersion,
 }
 
@@ -62,12 +66,20 @@ impl SchemaHistory {
             }
             ObjectKind::Table => {
                 let value = if object.dropped { None } else { Some(parse_table(&object.json, version)?) };
-                let new = new_version(value, &object);
-                insert_version(self.tables.entry(TableId(object.id)).or_default(), version, new)
-                    .map_err(|()| conflict("table", &object))
+                let mut new = new_version(value, &object);
+                let versions = self.tables.entry(TableId(object.id)).or_default();
+                if let Some(known) = versions.get(&version).filter(|known| known.parent_id != 0)
+                    && new.value.as_deref().is_some_and(may_name_another_database)
+                {
+                    new.parent_id = known.parent_id;
+                }
+                insert_version(versions, version, new).map_err(|()| conflict("table", &object))
             }
             ObjectKind::Job => self.insert_job(&object),
-            ObjectKind::EnforcedIndexes => self.enforced.insert(&object),
+            ObjectKind::EnforcedIndexes => {
+                self.insert_early_job(&object)?;
+                self.enforced.insert(&object)
+            }
             ObjectKind::Unspecified => {
                 Err(Error::Schema(format!("schema object {} has an unknown kind", object.id)))
             }
@@ -220,6 +232,10 @@ impl SchemaHistory {
         let tables = &self.tables;
         self.enforced.forget(below, |id| tables.contains_key(&id));
         let old = |job: &Job| job.version <= below;
+        self.early_jobs.retain(|_, jobs| {
+            jobs.retain(|early| !old(&early.job));
+            !jobs.is_empty()
+        });
         let gone: Vec<JobId> = self.jobs.iter().filter(|(_, job)| old(job)).map(|(id, _)| *id).collect();
         for id in gone {
             self.jobs.remove(&id);
@@ -235,6 +251,13 @@ impl SchemaHistory {
         applies: impl Fn(SchemaVersion, u64) -> bool,
     ) -> Option<(SchemaVersion, Vec<i64>)> {
         self.enforced.unenforced(table, applies)
+    }
+
+    /// Whether any known version of a table has this id, or a partition with it.
+    pub(crate) fn had_rows_under(&self, id: i64) -> bool {
+        let mut tables = self.tables.values().flat_map(BTreeMap::values).filter_map(|v| v.value.as_ref());
+        self.tables.contains_key(&TableId(id))
+            || tables.any(|table| table.partitioned && partition_ids(&table.json).contains(&id))
     }
 
     pub(crate) fn has_running_drops(&self) -> bool {
@@ -311,7 +334,12 @@ pub fn object_key(object: &SchemaObject) -> (i64, i32, i64, Bytes) {
 /// table's database. Such differences are ignored.
 pub fn same_object(a: &SchemaObject, b: &SchemaObject) -> bool {
     let of = |o: &SchemaObject| (o.kind, o.id, o.schema_version, o.dropped);
-    if of(a) != of(b) || (a.parent_id != b.parent_id && a.parent_id != 0 && b.parent_id != 0) {
+    let is_excused = || {
+        let table = parse_table(&a.json, SchemaVersion(a.schema_version));
+        a.kind() == ObjectKind::Table && table.is_ok_and(|table| may_name_another_database(&table))
+    };
+    if of(a) != of(b) || (a.parent_id != b.parent_id && a.parent_id != 0 && b.parent_id != 0 && !is_excused())
+    {
         return false;
     }
     if a.dropped || a.json == b.json {
@@ -345,6 +373,12 @@ pub fn precedes_start(object: &SchemaObject, version: SchemaVersion, ts: CommitT
     let snapshot = object.schema_version == 0 && ts > CommitTs::ZERO;
     (versioned && (object.schema_version <= version.0 || snapshot))
         || (object.finished_ts != 0 && object.finished_ts <= ts.raw())
+}
+
+/// Whether a stored copy of this table may name a wrong database. The job of an EXCHANGE PARTITION has the partitioned
+/// table, but the database of the other one.
+fn may_name_another_database(table: &Table) -> bool {
+    table.partitioned && table.version > SchemaVersion(0)
 }
 
 fn newest<T>(versions: &Versions<T>, version: SchemaVersion) -> Option<&Version<T>> {

@@ -38,6 +38,11 @@ fn affects_only_tidb(job_type: u8) -> bool {
             | CREATE_RESOURCE_GROUP
             | ALTER_RESOURCE_GROUP
             | DROP_RESOURCE_GROUP
+            | MODIFY_ENGINE_ATTRIBUTE
+            | ALTER_TABLE_MODE
+            | REFRESH_META
+            | MODIFY_SCHEMA_READ_ONLY
+            | ALTER_TABLE_AFFINITY
     )
 }
 

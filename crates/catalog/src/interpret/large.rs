@@ -143,7 +143,7 @@ impl Interpreter {
         }
         self.prepare_state(schema_version);
         let ids = tables.iter().map(|rows| TableId(rows.table));
-        if let Some(ddl) = self.index_drop_before_rows(start_ts, commit_ts, schema_version, ids)? {
+        if let Some(ddl) = self.ddl_before_rows(start_ts, commit_ts, schema_version, ids)? {
             return Ok(InterpretedLarge::EarlyIndexDrop(ddl));
         }
         let changes = tables.iter().map(|rows| rows.count[SEQUENCE]).sum();
@@ -191,12 +191,19 @@ impl Interpreter {
                 _ => open.plan.delete(&row),
             }
             .map_err(|e| wrap(&open.table, e))?;
-            changes.push(RowChange { table: open.table.clone(), kind });
+            changes
+                .extend(open.plan.remains_of(kind).map(|kind| RowChange { table: open.table.clone(), kind }));
             (open.remaining, open.at, large.decoded) = (open.remaining - 1, open.at + 1, large.decoded + 1);
         }
         let chunk = Chunk { before, through: (large.decoded < large.changes).then_some(large.decoded) };
         let LargeTransaction { start_ts, commit_ts, schema_version, .. } = *large;
         Ok(Some((Transaction { start_ts, commit_ts, schema_version, chunk, changes }, bytes)))
+    }
+
+    /// The tables that the rest of a large transaction changes.
+    pub fn tables_of(&self, large: &LargeTransaction) -> Vec<TableRef> {
+        let ids = large.tables.as_slice().iter().map(|rows| TableId(rows.table));
+        ids.filter_map(|id| self.state.as_ref()?.table(id)).collect()
     }
 
     /// Opens the next table. Returns false if there is none.

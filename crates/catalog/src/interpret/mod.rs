@@ -6,10 +6,13 @@
 //! The interpreter does no I/O. If it lacks a schema object, it says so, and the caller fetches the object.
 
 mod ddl;
+mod early_ddl;
 mod early_index_drop;
 mod large;
 mod payload;
+mod remarks;
 mod rows;
+mod session_names;
 mod state;
 mod table_selection;
 
@@ -17,14 +20,16 @@ use std::collections::HashSet;
 
 use binlog_proto::binlog::PrewriteValue;
 use binlog_proto::{PrewriteBody, store::SchemaObject};
-use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, TableId};
+use binlog_types::{CommitTs, Doubt, DoubtCause, JobId, SchemaVersion, StartTs, TableId};
 use prost::Message as _;
 
 use crate::ddl_text::is_setval;
-use crate::meta::{Job, job_type};
+use crate::meta::{Job, Notice, job_type};
 use crate::{Chunk, Ddl, Error, Event, SchemaHistory, TableRef, Transaction};
+use early_ddl::EarlyDdls;
 pub use large::{InterpretedLarge, LargeTransaction};
 pub use payload::PayloadReader;
+pub use remarks::{Remarks, SequenceValue, doubt_about};
 use rows::Plans;
 use state::{RemovedTable, State};
 use table_selection::TableSelection;
@@ -77,7 +82,8 @@ pub enum SkipReason {
 pub enum Interpreted {
     /// Apply this event.
     Event(Event),
-    /// Apply this DDL, then interpret the same record again. See [`Ddl::early_index_drop`].
+    /// Apply this DDL, then interpret the same record again. See [`Ddl::early_index_drop`] and
+    /// [`Interpreter::move_ddls_early`].
     EarlyIndexDrop(Ddl),
     /// There is nothing to apply.
     Skipped(SkipReason),
@@ -121,6 +127,8 @@ pub struct Interpreter {
     selection: TableSelection,
     /// DDLs since old schema versions were last deleted.
     ddls_since_forget: usize,
+    early: EarlyDdls,
+    remarks: Remarks,
 }
 
 impl Interpreter {
@@ -139,6 +147,8 @@ impl Interpreter {
             unknown_ddl: UnknownDdlPolicy::default(),
             selection: TableSelection::default(),
             ddls_since_forget: 0,
+            early: EarlyDdls::default(),
+            remarks: Remarks::default(),
         }
     }
 
@@ -211,8 +221,14 @@ impl Interpreter {
         let value =
             body.prewrite_value.clone().map(PrewriteValue::decode).transpose().map_err(undecodable)?;
         let value = value.unwrap_or_default();
+        if value.mutations.is_empty()
+            && let Some(notice) = Notice::of(body)
+        {
+            self.read_notice(notice, commit_ts);
+            return Ok(Interpreted::no_effect("a notice of the capture"));
+        }
         let tables = value.mutations.iter().map(|mutation| TableId(mutation.table_id));
-        if let Some(ddl) = self.index_drop_before_rows(start_ts, commit_ts, schema_version, tables)? {
+        if let Some(ddl) = self.ddl_before_rows(start_ts, commit_ts, schema_version, tables)? {
             return Ok(Interpreted::EarlyIndexDrop(ddl));
         }
         let changes = self.row_changes(commit_ts, &value)?;
@@ -233,12 +249,20 @@ impl Interpreter {
     ) -> Result<Interpreted, Error> {
         let query = String::from_utf8_lossy(body.ddl_query.as_deref().unwrap_or_default()).into_owned();
         if is_setval(&query) {
+            if self.history.complete_version() < SchemaVersion(1) && self.state.is_none() {
+                return Ok(Interpreted::NeedVersion(SchemaVersion(1)));
+            }
+            self.prepare_state(SchemaVersion(0));
+            self.read_setval(&query, commit_ts);
             return Ok(Interpreted::no_effect("SETVAL of a sequence"));
         }
         let id = JobId(body.ddl_job_id);
         let job = match self.history.job(id) {
             Some(Ok(job)) => job,
-            Some(Err(reason)) => return self.handle_unreadable_job(commit_ts, id, &query, reason),
+            Some(Err(reason)) => {
+                let reason = reason.to_owned();
+                return self.handle_unreadable_job(commit_ts, id, &query, &reason);
+            }
             None => return Ok(Interpreted::NeedJob(id)),
         };
         if body.ddl_schema_state == DELETE_ONLY {
@@ -251,6 +275,9 @@ impl Interpreter {
                  copy the data to the destination again and start after this record"
             )));
         }
+        if job.job_type == job_type::REFRESH_META && job.done {
+            self.read_refresh(&job, commit_ts);
+        }
         if !job.effective {
             return Ok(Interpreted::no_effect(format!(
                 "job {id} was rolled back or cancelled, or changed no schema"
@@ -262,8 +289,12 @@ impl Interpreter {
         if self.history.complete_version() < job.version {
             return Ok(Interpreted::NeedVersion(job.version));
         }
+        // The last step of an ALTER with several parts makes no version, so a later version can come before its record.
+        let may_be_overtaken =
+            job.job_type == job_type::MULTI_SCHEMA_CHANGE && commit_ts.raw() <= job.finished_ts;
         if let Start::Version(version) = self.start
             && job.version <= version
+            && !may_be_overtaken
         {
             return Ok(Interpreted::no_effect(format!(
                 "job {id} made schema version {}, and the start at version {version} includes it",
@@ -287,14 +318,26 @@ impl Interpreter {
         self.ddl_applied = true;
         self.repeatable_jobs.extend(job_type::has_two_positions(job.job_type).then_some(id));
         self.forget_old_versions();
+        if self.has_moved(&job) {
+            return Ok(Interpreted::no_effect(format!(
+                "job {id} was applied before the first row that needed it"
+            )));
+        }
+        self.doubt_imports(&job, &query, commit_ts);
         if unknown {
             let applied = self.unknown_ddl == UnknownDdlPolicy::Store;
             tracing::warn!(%commit_ts, job = %id, kind = job.job_type, query, applied, "a DDL of an unknown kind; compare the changed table in source and destination");
             if !applied {
+                self.doubt_tables_of(
+                    &job,
+                    commit_ts,
+                    DoubtCause::Skip,
+                    "a DDL of an unknown kind was skipped",
+                );
                 changes.clear();
             }
         }
-        Ok(Interpreted::Event(Event::Ddl(Ddl {
+        let mut ddl = Ddl {
             start_ts,
             commit_ts,
             job_id: id,
@@ -306,7 +349,11 @@ impl Interpreter {
             zone: job.zone.clone(),
             changes,
             early_index_drop: false,
-        })))
+        };
+        if let Some(text) = self.state.as_ref().and_then(|state| session_names::qualified_text(&ddl, state)) {
+            ddl.query = text;
+        }
+        Ok(Interpreted::Event(Event::Ddl(ddl)))
     }
 
     /// Deletes old schema versions from time to time, so that memory does not grow with the number of DDLs.
@@ -325,7 +372,7 @@ impl Interpreter {
 
     /// Applies the policy for unknown DDLs to a job that cannot be parsed.
     fn handle_unreadable_job(
-        &self,
+        &mut self,
         commit_ts: CommitTs,
         job: JobId,
         query: &str,
@@ -333,6 +380,11 @@ impl Interpreter {
     ) -> Result<Interpreted, Error> {
         if self.unknown_ddl == UnknownDdlPolicy::Skip {
             tracing::warn!(%commit_ts, %job, query, reason, "skipped a DDL whose job cannot be read; the destination lacks its change");
+            self.doubt(Doubt::about_all(
+                commit_ts,
+                DoubtCause::Skip,
+                "a DDL that cannot be read was skipped",
+            ));
             return Ok(Interpreted::no_effect(format!("job {job} cannot be read: {reason}")));
         }
         let (query, reason) = (query.to_owned(), reason.to_owned());
@@ -390,8 +442,12 @@ fn unknown_ddl_error(commit_ts: CommitTs, job: &Job, query: &str) -> Error {
 }
 
 #[cfg(test)]
+mod early_ddl_tests;
+#[cfg(test)]
 mod early_index_drop_tests;
 #[cfg(test)]
 mod large_tests;
+#[cfg(test)]
+mod remarks_tests;
 #[cfg(test)]
 mod tests;

@@ -4,13 +4,14 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use binlog_proto::binlog::{MutationType, PrewriteValue, TableMutation};
-use binlog_types::{CommitTs, SchemaVersion, TableId};
+use binlog_types::{CommitTs, DoubtCause, SchemaVersion, TableId};
 
 use super::Interpreter;
+use super::remarks::doubt_about;
 use super::state::RemovedTable;
-use crate::meta::MAX_GLOBAL_ID;
-use crate::row::Plan;
-use crate::{ChangeKind, Error, RowChange, Table, TableRef};
+use crate::meta::{MAX_GLOBAL_ID, job_type};
+use crate::row::{LostPartitions, Plan};
+use crate::{ChangeKind, Error, RowChange, SchemaHistory, Table, TableRef};
 
 /// The plans for decoding rows, by table id. A table has one for each schema version that is still in use.
 #[derive(Debug, Default)]
@@ -26,13 +27,24 @@ impl Plans {
         self.by_table.retain(|id, _| keep(*id));
     }
 
-    fn get(&mut self, id: TableId, source: Arc<Table>, target: &Arc<Table>) -> Result<Arc<Plan>, Error> {
+    fn get(
+        &mut self,
+        id: TableId,
+        source: Arc<Table>,
+        target: &Arc<Table>,
+        history: &SchemaHistory,
+    ) -> Result<Arc<Plan>, Error> {
         let plans = self.by_table.entry(id).or_default();
         let known = plans.iter().find(|p| Arc::ptr_eq(&p.source, &source) && Arc::ptr_eq(&p.target, target));
         if let Some(plan) = known {
             return Ok(Arc::clone(plan));
         }
-        let plan = Plan::new(source, Arc::clone(target))?;
+        let loss = history.partition_loss(&source, target);
+        let mut plan = Plan::new(source, Arc::clone(target))?;
+        // After an exchange, late rows belong to the other table.
+        let is_dropped = loss.is_some_and(|kind| kind != job_type::EXCHANGE_TABLE_PARTITION);
+        plan.lost_partitions = is_dropped.then(|| LostPartitions::new(&plan.source, target)).flatten();
+        plan.is_doubtful = loss.is_some() && plan.lost_partitions.is_none();
         let plan = Arc::new(if self.has_virtual_values { plan.with_virtual_values() } else { plan });
         if plans.len() >= PLANS_PER_TABLE {
             plans.remove(0);
@@ -54,7 +66,10 @@ impl Interpreter {
             let id = TableId(mutation.table_id);
             let rows = mutation.sequence.len() as u64;
             let Some((table, plan)) = self.plan(commit_ts, id, version, rows)? else { continue };
-            decode_rows(&plan, mutation, |kind| changes.push(RowChange { table: table.clone(), kind }))
+            let add = |kind| {
+                changes.extend(plan.remains_of(kind).map(|kind| RowChange { table: table.clone(), kind }))
+            };
+            decode_rows(&plan, mutation, add)
                 .map_err(|(what, source)| record_error(commit_ts, id, &table, what, source))?;
         }
         Ok(changes)
@@ -79,9 +94,13 @@ impl Interpreter {
         if !self.selection.includes(&table) {
             return Ok(None);
         }
-        let source = self.history.table_near(id, version).unwrap_or_else(|| Arc::clone(&table.table));
-        let plan = self.plans.get(id, source, &table.table);
+        let source = self.history.table_of_rows(id, version).unwrap_or_else(|| Arc::clone(&table.table));
+        let plan = self.plans.get(id, source, &table.table, &self.history);
         let plan = plan.map_err(|e| record_error(commit_ts, id, &table, "schema".into(), e))?;
+        if plan.is_doubtful {
+            let reason = "a transaction committed during a DDL on partitions, and its binlog does not name its partition";
+            self.doubt(doubt_about(&table, commit_ts, DoubtCause::DdlUnderWrites, reason));
+        }
         Ok(Some((table, plan)))
     }
 

@@ -106,6 +106,23 @@ impl State {
         self.tables.insert(table.id, (parent_id, table));
     }
 
+    /// Gives a table that the state has a new definition.
+    pub(super) fn replace_table(&mut self, table: Arc<Table>) {
+        if let Some((_, known)) = self.tables.get_mut(&table.id) {
+            *known = table;
+        }
+    }
+
+    /// The tables with this name, in all databases.
+    pub(super) fn tables_named<'a>(&'a self, name: &str) -> impl Iterator<Item = TableRef> + use<'a> {
+        let name = name.to_lowercase();
+        let named = self
+            .tables
+            .values()
+            .filter(move |(_, table)| table.name.chars().flat_map(char::to_lowercase).eq(name.chars()));
+        named.map(|(parent_id, table)| self.table_ref(*parent_id, Arc::clone(table)))
+    }
+
     /// The last step of an index drop that was running on the table when the stream started.
     pub(super) fn unconfirmed_drop(&self, id: TableId) -> Option<SchemaVersion> {
         self.unconfirmed_drop.get(&id).copied()

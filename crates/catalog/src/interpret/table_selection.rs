@@ -42,6 +42,10 @@ impl TableSelection {
         }
     }
 
+    pub(super) fn includes_name(&self, database: &str, table: &str) -> bool {
+        self.predicate.as_ref().is_none_or(|predicate| predicate(database, table))
+    }
+
     pub(super) fn retain(&mut self, keep: impl Fn(TableId) -> bool) {
         self.known.retain(|id, _| keep(*id));
     }

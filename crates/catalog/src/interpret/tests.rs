@@ -24,7 +24,18 @@ pub(super) fn job(
     version: i64,
     table: Option<&Table>,
 ) -> Vec<SchemaObject> {
-    let spec = JobSpec {
+    objects_of_job(&job_json(&spec(id, kind, table_id, version, table))).unwrap()
+}
+
+/// The objects of a job with the JSON of its table as it is. [`job_json`] writes only columns and indexes.
+pub(super) fn job_with_json(spec: &JobSpec<'_>) -> Vec<SchemaObject> {
+    let mut job: serde_json::Value = serde_json::from_slice(&job_json(spec)).unwrap();
+    job["binlog"]["TableInfo"] = serde_json::from_slice(&spec.table.unwrap().json).unwrap();
+    objects_of_job(job.to_string().as_bytes()).unwrap()
+}
+
+pub(super) fn spec(id: i64, kind: u8, table_id: i64, version: i64, table: Option<&Table>) -> JobSpec<'_> {
+    JobSpec {
         id,
         job_type: kind,
         schema_id: DB,
@@ -35,8 +46,7 @@ pub(super) fn job(
         finished_ts: version as u64 * 10,
         table,
         ..JobSpec::default()
-    };
-    objects_of_job(&job_json(&spec)).unwrap()
+    }
 }
 
 pub(super) fn database() -> SchemaObject {

@@ -43,6 +43,12 @@ pub struct Job {
     /// The (database, table) names that the job involves. For renames: each old name, followed by its new
     /// one. Empty for older TiDB versions.
     pub(crate) involved_names: Vec<(String, String)>,
+    /// The name of the job's table; empty if unknown.
+    pub(crate) table_name: String,
+    /// Two timestamps between which the job's record has its commit_ts: the start of the last transaction that is known
+    /// to have changed its table, and the job's end.
+    pub(crate) last_change_ts: u64,
+    pub(crate) finished_ts: u64,
 }
 
 /// An object that a job created, changed or dropped.
@@ -131,6 +137,9 @@ impl FullJob {
                 changed_objects: Vec::new(),
                 described_tables: multiple.iter().filter_map(id).collect(),
                 involved_names: involved_names(job.0),
+                table_name: job.text("table_name"),
+                last_change_ts: 0,
+                finished_ts: binlog.int("finishedts")? as u64,
             },
             start_ts: job.int("start_ts")? as u64,
             args: field(job.0, "raw_args").cloned().unwrap_or_default(),
@@ -148,6 +157,7 @@ impl FullJob {
         let changed_objects =
             objects.iter().map(|o| ChangedObject { kind: o.kind(), id: o.id, dropped: o.dropped });
         self.job.changed_objects = changed_objects.collect();
+        self.job.last_change_ts = self.result.table.as_ref().map_or(0, |table| self.visible_since(table));
         Ok((self.job, objects))
     }
 

@@ -18,6 +18,8 @@ const JOB_COLUMN_ID: i64 = 5;
 const DELETE_ONLY: i32 = 1;
 const DELETE_REORGANIZATION: i32 = 4;
 const PUBLIC: i64 = 5;
+/// The state of a job that has begun.
+const RUNNING: u8 = 1;
 
 /// A DDL job after one of its steps.
 #[derive(Clone, Debug, Deserialize)]
@@ -37,25 +39,46 @@ pub struct JobStep {
     #[serde(default)]
     pub local_mode: bool,
     #[serde(default, rename = "type")]
-    job_type: u8,
+    pub(super) job_type: u8,
     #[serde(default)]
     state: u8,
     #[serde(default)]
     start_ts: u64,
     #[serde(default)]
+    pub(super) schema_id: i64,
+    #[serde(default)]
     schema_name: String,
     #[serde(default)]
     table_name: String,
     #[serde(default)]
-    multi_schema_info: Option<MultiSchemaInfo>,
+    pub(super) multi_schema_info: Option<MultiSchemaInfo>,
     /// The whole job.
     #[serde(skip)]
     pub json: Bytes,
 }
 
 #[derive(Clone, Debug, Deserialize)]
-struct MultiSchemaInfo {
+pub(super) struct MultiSchemaInfo {
     revertible: bool,
+    #[serde(default)]
+    pub(super) sub_jobs: Option<Vec<SubJob>>,
+}
+
+/// One part of an ALTER.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct SubJob {
+    #[serde(rename = "type")]
+    pub(super) job_type: u8,
+    state: u8,
+    /// The version of its last step so far. 0 if it shared that version with an earlier part.
+    pub(super) schema_version: i64,
+}
+
+impl SubJob {
+    pub(super) fn is_done(&self) -> bool {
+        matches!(self.state, 4 | 6)
+    }
 }
 
 impl JobStep {
@@ -95,8 +118,8 @@ impl JobStep {
             && matches!(self.schema_state, DELETE_ONLY | DELETE_REORGANIZATION)
     }
 
-    /// Whether this is a DROP PARTITION or an ALTER with several parts that still runs, although statements see its
-    /// result already. It only removes what nobody can see, and can no longer be rolled back. See `onDropTablePartition`
+    /// Whether this is a DROP PARTITION, a MODIFY COLUMN or an ALTER with several parts that still runs, although statements
+    /// see its result already. It only removes what nobody can see, and can no longer be rolled back. See `onDropTablePartition`
     /// and `onMultiSchemaChange` in <https://github.com/pingcap/tidb/tree/v8.5.0/pkg/ddl>.
     pub fn is_cleaning_up(&self) -> bool {
         let has_taken_effect = match self.job_type {
@@ -106,6 +129,8 @@ impl JobStep {
             job_type::MULTI_SCHEMA_CHANGE => {
                 self.multi_schema_info.as_ref().is_some_and(|info| !info.revertible)
             }
+            // Since <https://github.com/pingcap/tidb/pull/62549>, the old column goes two steps after the new one came.
+            job_type::MODIFY_COLUMN => i64::from(self.schema_state) == PUBLIC && self.state == RUNNING,
             _ => false,
         };
         has_taken_effect && !matches!(self.state, 2..=6)

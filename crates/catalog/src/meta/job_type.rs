@@ -1,4 +1,5 @@
-//! TiDB's numbers for the kinds of DDL jobs, up to TiDB 8.3, the last version that writes binlogs.
+//! TiDB's numbers for the kinds of DDL jobs. See `ActionType` in
+//! <https://github.com/pingcap/tidb/blob/master/pkg/meta/model/job.go>.
 
 #![allow(missing_docs, reason = "the names say it")]
 
@@ -76,6 +77,15 @@ pub const ALTER_RESOURCE_GROUP: u8 = 69;
 pub const DROP_RESOURCE_GROUP: u8 = 70;
 pub const ALTER_TABLE_PARTITIONING: u8 = 71;
 pub const REMOVE_PARTITIONING: u8 = 72;
+/// A vector, inverted or full-text index.
+pub const ADD_COLUMNAR_INDEX: u8 = 73;
+pub const MODIFY_ENGINE_ATTRIBUTE: u8 = 74;
+/// Marks the start or the end of an import. The job's text is no statement.
+pub const ALTER_TABLE_MODE: u8 = 75;
+/// BR has written a table into TiKV without a DDL. The job's text is no statement.
+pub const REFRESH_META: u8 = 76;
+pub const MODIFY_SCHEMA_READ_ONLY: u8 = 77;
+pub const ALTER_TABLE_AFFINITY: u8 = 78;
 
 /// Whether jobs of this kind create a new object.
 pub fn creates(kind: u8) -> bool {
@@ -84,10 +94,10 @@ pub fn creates(kind: u8) -> bool {
 
 /// Whether a capture may record jobs of this kind at either of two steps: earlier versions wait for the last one.
 pub(crate) fn has_two_positions(kind: u8) -> bool {
-    matches!(kind, DROP_TABLE_PARTITION | MULTI_SCHEMA_CHANGE)
+    matches!(kind, DROP_TABLE_PARTITION | MULTI_SCHEMA_CHANGE | MODIFY_COLUMN)
 }
 
 /// Whether this program knows what jobs of this kind do.
 pub fn is_known(kind: u8) -> bool {
-    matches!(kind, CREATE_SCHEMA..=ALTER_TTL_INFO | ALTER_TTL_REMOVE..=REMOVE_PARTITIONING)
+    matches!(kind, CREATE_SCHEMA..=ALTER_TTL_INFO | ALTER_TTL_REMOVE..=ALTER_TABLE_AFFINITY)
 }

@@ -49,6 +49,21 @@ pub fn job_history_range() -> (Bytes, Bytes) {
     hash_range(JOBS)
 }
 
+/// The range `[start, end)` of the rows of `mysql.tidb_ddl_job`, which has the running DDL jobs since TiDB 6.2.
+pub fn running_jobs_range() -> (Bytes, Bytes) {
+    let id = (super::JOB_TABLE_ID as u64 ^ 1 << 63).to_be_bytes();
+    let key = |separator: &[u8]| [b"t", id.as_slice(), separator].concat().into();
+    (key(b"_r"), key(b"_s"))
+}
+
+/// The id of the sequence whose last reserved value has this key, as decimal text. `None` for other keys.
+pub fn sequence_of_key(key: &[u8]) -> Option<i64> {
+    let mut reader = Reader::new(Bytes::copy_from_slice(key.strip_prefix(b"m")?));
+    decode_bytes_key(&mut reader).ok().filter(|name| name.starts_with(DATABASE_FIELD))?;
+    reader.array().map(u64::from_be_bytes).ok().filter(|kind| *kind == HASH)?;
+    str::from_utf8(decode_bytes_key(&mut reader).ok()?.strip_prefix(b"SID:")?).ok()?.parse().ok()
+}
+
 /// The key of a finished DDL job.
 pub fn job_key(job: JobId) -> Bytes {
     hash_key(JOBS, &job.0.to_be_bytes())

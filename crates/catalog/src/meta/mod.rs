@@ -1,6 +1,7 @@
 //! TiDB's schema objects as they are stored in TiKV: their keys, and their JSON.
 
 mod diff;
+mod early_job;
 mod enforced_indexes;
 mod job;
 mod job_row;
@@ -8,23 +9,27 @@ pub mod job_type;
 mod json_keys;
 mod json_types;
 mod keys;
+mod notice;
 mod parse;
 mod running_ddl;
 mod write;
 
 pub use diff::{SchemaDiff, parse_diff};
+pub(crate) use early_job::job_in_effect;
+pub use early_job::may_be_in_effect;
 pub(crate) use enforced_indexes::{EnforcedIndexes, without_indexes};
 pub use enforced_indexes::{enforced_indexes_object, may_drop_unique_index};
 pub use job::{Job, objects_of_job, unreadable_job};
 pub use job_row::{JOB_TABLE_ID, JobStep, with_finished_ts};
 pub use keys::{
     MetaKey, database_key, databases_range, diff_key, job_history_range, job_key, job_of_key,
-    schema_version_key, table_key, tables_range,
+    running_jobs_range, schema_version_key, sequence_of_key, table_key, tables_range,
 };
+pub use notice::Notice;
 pub use parse::{
     database_object, parse_database, parse_table, partial_unique_indexes, partition_ids, table_object,
 };
-pub use running_ddl::has_no_running_ddl;
+pub use running_ddl::{has_no_running_ddl, is_being_imported, reorganised_partition_ids};
 pub use write::{JobSpec, database_json, job_json, table_json};
 
 /// Table ids above this belong to tables that TiDB uses internally for DDL.

@@ -55,10 +55,18 @@ pub fn table_object(
     if !is_object_key(key) {
         return Ok(None);
     }
+    table_object_of(database_id, json, version).map(Some)
+}
+
+pub(super) fn table_object_of(
+    database_id: i64,
+    json: &[u8],
+    version: SchemaVersion,
+) -> Result<SchemaObject, Error> {
     let value = parse_json(json, "TableInfo")?;
     let id = parse_table(&Bytes::copy_from_slice(json), version)?.id.0;
     let finished_ts = value.get("update_timestamp").and_then(Value::as_u64).unwrap_or(0);
-    Ok(Some(SchemaObject {
+    Ok(SchemaObject {
         kind: ObjectKind::Table as i32,
         id,
         schema_version: version.0,
@@ -66,7 +74,7 @@ pub fn table_object(
         parent_id: database_id,
         finished_ts,
         json: canonical_json(&value),
-    }))
+    })
 }
 
 /// Parses a DBInfo value.

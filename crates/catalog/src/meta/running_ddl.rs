@@ -5,6 +5,20 @@ use serde_json::{Map, Value};
 use super::json_keys::field;
 use super::json_types::PUBLIC;
 
+/// The ids of the partitions that a running DDL fills or empties. Their rows are copies of other rows, or no longer visible.
+pub fn reorganised_partition_ids(json: &[u8]) -> Vec<i64> {
+    let table: Value = serde_json::from_slice(json).unwrap_or_default();
+    let lists =
+        ["adding_definitions", "dropping_definitions"].map(|name| table["partition"][name].as_array());
+    lists.into_iter().flatten().flatten().filter_map(|partition| partition["id"].as_i64()).collect()
+}
+
+/// Whether a table's mode is *import* or *restore*. TiDB sets it while files are written into the table. See `TableMode` in
+/// <https://github.com/pingcap/tidb/tree/master/pkg/meta/model>.
+pub fn is_being_imported(json: &[u8]) -> bool {
+    serde_json::from_slice::<Value>(json).is_ok_and(|table| matches!(table["mode"].as_i64(), Some(1 | 2)))
+}
+
 /// Whether a table's TableInfo JSON shows no DDL in progress.
 ///
 /// During a DDL, some column, index, foreign key or check is not public yet, or a partition is being added or

@@ -140,6 +140,24 @@ pub enum SchemaChange {
     },
 }
 
+impl SchemaChange {
+    /// The tables, views and sequences that the change concerns. A changed one appears before and after the change.
+    pub fn tables(&self) -> Vec<&TableRef> {
+        match self {
+            SchemaChange::CreateDatabase(_) | SchemaChange::AlterDatabase { .. } => Vec::new(),
+            SchemaChange::DropDatabase { tables, .. } => tables.iter().collect(),
+            SchemaChange::CreateTable(table)
+            | SchemaChange::DropTable(table)
+            | SchemaChange::RecoverTable(table) => vec![table],
+            SchemaChange::AlterTable { before, after }
+            | SchemaChange::RenameTable { before, after }
+            | SchemaChange::TruncateTable { before, after }
+            | SchemaChange::DropPartitions { before, after } => vec![before, after],
+            SchemaChange::ExchangePartition { partitioned, plain } => vec![partitioned, plain],
+        }
+    }
+}
+
 /// A DDL statement, and the schema changes that it caused.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Ddl {

@@ -132,6 +132,15 @@ impl RowConverter {
         Ok(Some(ConvertedRow { mutation, split }))
     }
 
+    /// Reads one signed integer column from a stored row. `None`: the row has no such value.
+    pub fn integer(&self, handle: &[u8], row: Bytes, column_id: i64) -> Option<i64> {
+        let image = self.decode_row(&self.decode_handle(handle).ok()?, row).ok()?;
+        match image.get(self.columns.iter().position(|stored| stored.column.id == column_id)?)? {
+            Some(Datum::Int(number)) => Some(*number),
+            _ => None,
+        }
+    }
+
     fn decode_handle(&self, handle: &[u8]) -> Result<Vec<Datum>, Error> {
         if !self.is_common_handle {
             let bytes =

@@ -9,6 +9,7 @@ mod convert;
 mod converter;
 mod decode;
 mod format2;
+mod lost_partitions;
 mod plan;
 mod project;
 mod text;
@@ -16,6 +17,7 @@ mod text;
 pub(crate) use convert::{datum_of, value_of};
 pub(crate) use converter::stored_bytes;
 pub use converter::{ConvertedRow, RowConverter};
+pub(crate) use lost_partitions::LostPartitions;
 pub(crate) use plan::Plan;
 pub use project::Projection;
 

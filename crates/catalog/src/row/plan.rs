@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use super::LostPartitions;
 use super::text::{value_of_text, zero_value};
 use crate::codec::CodecError;
-use crate::{Column, Error, Table, Value};
+use crate::{ChangeKind, Column, Error, Table, Value};
 
 /// The value of a column that an inserted row omits.
 #[derive(Clone, Debug)]
@@ -41,6 +42,10 @@ pub(crate) struct Plan {
     slots: Vec<(i64, usize)>,
     pub(crate) handle: Handle,
     pub(crate) absent: Vec<Absent>,
+    /// The partitions of `source` whose rows `target` has lost.
+    pub(crate) lost_partitions: Option<LostPartitions>,
+    /// Whether `target` has lost partitions whose rows cannot be recognised.
+    pub(crate) is_doubtful: bool,
 }
 
 impl Plan {
@@ -78,7 +83,15 @@ impl Plan {
             }
         };
         let absent = target.columns.iter().map(|c| value_if_absent(c, &source)).collect();
-        Ok(Plan { source, target, slots, handle, absent })
+        Ok(Plan { source, target, slots, handle, absent, lost_partitions: None, is_doubtful: false })
+    }
+
+    /// Returns what is left of a decoded change. `None`: its row went with its partition.
+    pub(crate) fn remains_of(&self, change: ChangeKind) -> Option<ChangeKind> {
+        match &self.lost_partitions {
+            None => Some(change),
+            Some(lost) => lost.remains_of(change),
+        }
     }
 
     /// Also decodes the values of virtual columns. TiDB writes them only for deleted rows.

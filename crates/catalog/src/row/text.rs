@@ -64,6 +64,7 @@ pub(crate) fn value_of_text(raw: &[u8], ty: &ColumnType) -> Result<Value, CodecE
             }
             Value::Set(mask)
         }
+        tp::VECTOR_FLOAT32 if text.starts_with('[') => Value::Text(Bytes::copy_from_slice(raw)),
         tp::JSON => {
             let json: serde_json::Value = serde_json::from_str(text).map_err(|_| bad())?;
             Value::Json(JsonBinary::try_from(&json)?)
@@ -192,6 +193,12 @@ mod tests {
             elems: vec!["a".into(), "b".into()],
             ..ColumnType::default()
         }
+    }
+
+    /// Old rows get this default from `ADD COLUMN v VECTOR NOT NULL`.
+    #[test]
+    fn the_empty_vector_is_a_default() {
+        assert_eq!(value_of_text(b"[]", &ty(tp::VECTOR_FLOAT32, 0, 0)).unwrap(), Value::Text("[]".into()));
     }
 
     #[test]

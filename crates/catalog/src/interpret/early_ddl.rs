@@ -1,0 +1,141 @@
+//! Puts a DDL before the first row that was written after it took effect, although its binlog comes later.
+//!
+//! DROP PARTITION and an ALTER with several parts take effect some steps before their job ends. Rows in between have the
+//! new shape, or lie in the range of the dropped partition. The [`Interpreter`] returns the whole DDL before the first
+//! such row, and nothing for the DDL's own record.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use binlog_types::{CommitTs, DoubtCause, JobId, SchemaVersion, StartTs, TableId};
+
+use super::Interpreter;
+use super::remarks::doubt_about;
+use crate::history::EarlyJob;
+use crate::meta::{Job, job_type};
+use crate::{Ddl, Error, SchemaChange, TableRef, comment_tidb_clauses};
+
+/// What the interpreter knows of the jobs that take effect early.
+#[derive(Debug, Default)]
+pub(super) struct EarlyDdls {
+    /// The stream begins after this commit_ts. `None`: every DDL stays at its record.
+    after: Option<CommitTs>,
+    /// The next commit_ts at which the reader ends or skips a record.
+    next_stop: Option<CommitTs>,
+    /// The jobs that need no further decision.
+    decided: HashSet<JobId>,
+    /// The jobs that were returned, and whose records are still to come.
+    pub(super) moved: HashSet<JobId>,
+}
+
+impl Interpreter {
+    /// Lets DDLs move to where they took effect, in a stream that begins after `after`. Such a DDL arrives as
+    /// [`Interpreted::EarlyIndexDrop`](super::Interpreted::EarlyIndexDrop), with its job's id, and with
+    /// [`Ddl::early_index_drop`] false. Save no position while [`Interpreter::is_inside_ddl`]: a new interpreter would
+    /// return the DDL again.
+    pub fn move_ddls_early(&mut self, after: CommitTs) {
+        self.early.after = Some(after);
+    }
+
+    /// Sets the next commit_ts at which the reader ends or skips a record. A DDL whose record may lie there does not
+    /// move, because the user may want to leave it out.
+    pub fn set_next_stop(&mut self, stop: Option<CommitTs>) {
+        self.early.next_stop = stop;
+    }
+
+    /// Whether a DDL has moved, and its record comes after `position`.
+    pub fn is_inside_ddl(&self, position: CommitTs) -> bool {
+        let has_ended = |id: &JobId| self.ended_job(*id).is_some_and(|job| job.finished_ts <= position.raw());
+        !self.early.moved.iter().all(has_ended)
+    }
+
+    fn ended_job(&self, id: JobId) -> Option<Arc<Job>> {
+        self.history.job(id)?.ok()
+    }
+
+    /// Returns the DDL to apply before rows of `tables` that were written under `version`, if any.
+    pub(super) fn ddl_before_rows(
+        &mut self,
+        start_ts: StartTs,
+        commit_ts: CommitTs,
+        version: SchemaVersion,
+        tables: impl Iterator<Item = TableId> + Clone,
+    ) -> Result<Option<Ddl>, Error> {
+        if self.early.after.is_some() && self.history.has_early_jobs() {
+            for id in tables.clone() {
+                let Some(early) = self.history.early_job(id, version).cloned() else { continue };
+                if self.early.decided.contains(&JobId(early.job.id)) {
+                    continue;
+                }
+                let Some(table) = self.current_table(commit_ts, id, version)? else { continue };
+                if self.selection.includes(&table) && self.decide(&early.job, &table, commit_ts) {
+                    return Ok(Some(self.move_ddl(&early, table, start_ts, commit_ts)));
+                }
+            }
+        }
+        self.index_drop_before_rows(start_ts, commit_ts, version, tables)
+    }
+
+    /// Decides whether a job moves before a row at `commit_ts`. If it should but cannot, the table is in doubt once the job
+    /// is applied.
+    fn decide(&mut self, job: &Job, table: &TableRef, commit_ts: CommitTs) -> bool {
+        let (id, after) = (JobId(job.id), self.early.after.unwrap_or_default().raw());
+        self.early.decided.insert(id);
+        // The job's record lies between its last change of the table and its end.
+        let (changed, ended) = match self.ended_job(id) {
+            Some(ended) => (ended.last_change_ts, ended.finished_ts),
+            None => (u64::MAX, u64::MAX),
+        };
+        if ended <= after.max(commit_ts.raw()) {
+            return false;
+        }
+        let moves = after < changed && self.early.next_stop.is_none_or(|stop| stop.raw() >= ended);
+        if !moves {
+            let reason = "rows that were written during a DDL were applied before it";
+            let mut doubt = doubt_about(table, commit_ts, DoubtCause::DdlUnderWrites, reason);
+            doubt.after_job = Some(id);
+            self.remarks.doubts.push(doubt);
+        }
+        moves
+    }
+
+    fn move_ddl(&mut self, early: &EarlyJob, table: TableRef, start_ts: StartTs, commit_ts: CommitTs) -> Ddl {
+        let (job, id) = (&early.job, table.table.id);
+        // A stream that starts at a timestamp may have the job's result in its schema already.
+        let older = self.history.table_before(id, job.version).filter(|_| table.table.version >= job.version);
+        let before = older.map_or(table.clone(), |(_, older)| TableRef { table: older, ..table.clone() });
+        let after = TableRef { table: Arc::clone(&early.table), ..table };
+        if let Some(state) = &mut self.state {
+            state.replace_table(Arc::clone(&after.table));
+        }
+        self.ddl_applied = true;
+        self.early.moved.insert(JobId(job.id));
+        let change = match job.job_type {
+            job_type::MULTI_SCHEMA_CHANGE => SchemaChange::AlterTable { before, after },
+            _ => SchemaChange::DropPartitions { before, after },
+        };
+        Ddl {
+            start_ts: StartTs::new(start_ts.raw().saturating_sub(1 + self.early.moved.len() as u64)),
+            commit_ts,
+            job_id: JobId(job.id),
+            job_type: job.job_type,
+            schema: job.schema_name.clone(),
+            schema_version: job.version,
+            query: comment_tidb_clauses(&job.query),
+            user_query: job.query.clone(),
+            zone: job.zone.clone(),
+            changes: vec![change],
+            early_index_drop: false,
+        }
+    }
+
+    /// Notes that the record of a job has come. Returns whether the job was returned before.
+    pub(super) fn has_moved(&mut self, job: &Job) -> bool {
+        let is_early =
+            |id| self.history.early_job(id, job.version).is_some_and(|early| early.job.id == job.id);
+        if job.remaining_tables().any(is_early) {
+            self.early.decided.insert(JobId(job.id));
+        }
+        self.early.moved.remove(&JobId(job.id))
+    }
+}

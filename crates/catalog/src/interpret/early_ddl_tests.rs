@@ -1,0 +1,172 @@
+//! Tests for rows that are written while a DDL runs.
+
+use serde_json::json;
+
+use super::tests::{database, ddl, dml, event, interpret, job_with_json, row, spec, table};
+use super::*;
+use crate::encode::{insert_row, update_row};
+use crate::meta::{JobStep, job_json, parse_table};
+use crate::{ChangeKind, ColumnType, Row, SchemaChange, Table, TableBuilder, Value};
+
+/// The job that takes effect at version 3, and ends at version 5 with the timestamp 50.
+const JOB: i64 = 101;
+
+/// Table 10 with a `partition` clause, as it is at a version whose step began at `version * 10 - 2`.
+fn partitioned(version: i64, partition: serde_json::Value) -> Table {
+    let mut json: serde_json::Value = serde_json::from_slice(&table(10, "t", version).json).unwrap();
+    (json["partition"], json["update_timestamp"]) = (partition, json!(version * 10 - 2));
+    parse_table(&json.to_string().into(), SchemaVersion(version)).unwrap()
+}
+
+/// RANGE partitions by `expression`, each with its id and its bound.
+fn ranges(version: i64, expression: &str, partitions: &[(i64, &str)]) -> Table {
+    let definition = |(id, bound): &(i64, &str)| json!({"id": id, "name": {"O": format!("p{id}"), "L": format!("p{id}")}, "less_than": [bound]});
+    let definitions: Vec<_> = partitions.iter().map(definition).collect();
+    partitioned(version, json!({"type": 1, "enable": true, "expr": expression, "definitions": definitions}))
+}
+
+fn mark(kind: u8, table: &Table) -> SchemaObject {
+    let step = JobStep::parse(job_json(&spec(JOB, kind, 10, 0, None)).into()).unwrap();
+    step.mark_in_effect(SchemaVersion(3), &table.json).unwrap()
+}
+
+/// An interpreter that has read the creation of `before`, and knows the job that makes `after`.
+fn during(kind: u8, before: &Table, after: &Table) -> Interpreter {
+    let mut objects = vec![database(), mark(kind, after)];
+    objects.extend(job_with_json(&spec(100, job_type::CREATE_TABLE, 10, 2, Some(before))));
+    objects.extend(job_with_json(&spec(JOB, kind, 10, 5, Some(after))));
+    let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(1)));
+    interpreter.add_schema_objects(objects, SchemaVersion(5)).unwrap();
+    interpreter.move_ddls_early(CommitTs::new(1));
+    event(&mut interpreter, 20, &ddl(100));
+    interpreter
+}
+
+fn during_drop_partition(expression: &str) -> Interpreter {
+    let before = ranges(2, expression, &[(11, "100"), (12, "MAXVALUE")]);
+    during(job_type::DROP_TABLE_PARTITION, &before, &ranges(5, expression, &[(12, "MAXVALUE")]))
+}
+
+fn insert(version: i64, id: i64) -> PrewriteBody {
+    dml(version, 10, vec![insert_row(&table(10, "t", 2), 0, &row(id, "a")).unwrap()])
+}
+
+fn changes(interpreter: &mut Interpreter, ts: u64, body: &PrewriteBody) -> Vec<ChangeKind> {
+    let Event::Transaction(rows) = event(interpreter, ts, body) else { panic!("no rows") };
+    rows.changes.into_iter().map(|change| change.kind).collect()
+}
+
+fn moved(interpreter: &mut Interpreter, ts: u64, body: &PrewriteBody) -> Ddl {
+    match interpret(interpreter, ts, body).unwrap() {
+        Interpreted::EarlyIndexDrop(ddl) => ddl,
+        other => panic!("{other:?}"),
+    }
+}
+
+fn doubts(interpreter: &mut Interpreter) -> Vec<(String, DoubtCause, Option<JobId>)> {
+    interpreter.take_remarks().doubts.into_iter().map(|d| (d.name(), d.cause, d.after_job)).collect()
+}
+
+#[test]
+fn a_partition_is_dropped_before_the_rows_that_the_next_one_takes() {
+    let mut interpreter = during_drop_partition("`id`");
+    assert_eq!(changes(&mut interpreter, 25, &insert(2, 1)).len(), 1);
+    let drop = moved(&mut interpreter, 31, &insert(3, 2));
+    assert!(matches!(drop.changes[..], [SchemaChange::DropPartitions { .. }]), "{drop:?}");
+    assert_eq!((drop.job_id, drop.commit_ts, drop.early_index_drop), (JobId(JOB), CommitTs::new(31), false));
+    assert_eq!(changes(&mut interpreter, 31, &insert(3, 2)), [ChangeKind::Insert(row(2, "a"))]);
+    assert!(interpreter.is_inside_ddl(CommitTs::new(31)));
+
+    assert!(matches!(interpret(&mut interpreter, 50, &ddl(JOB)).unwrap(), Interpreted::Skipped(_)));
+    assert!(!interpreter.is_inside_ddl(CommitTs::new(50)));
+    assert_eq!((interpreter.schema_version(), doubts(&mut interpreter)), (SchemaVersion(5), vec![]));
+}
+
+#[test]
+fn a_late_commit_into_the_dropped_partition_leaves_nothing() {
+    let mut interpreter = during_drop_partition("`id`");
+    moved(&mut interpreter, 31, &insert(3, 2));
+    let update = |old, new| {
+        dml(2, 10, vec![update_row(&table(10, "t", 2), 0, &row(old, "a"), &row(new, "b")).unwrap()])
+    };
+    assert_eq!(changes(&mut interpreter, 32, &insert(2, 99)), []);
+    assert_eq!(changes(&mut interpreter, 33, &insert(2, 100)), [ChangeKind::Insert(row(100, "a"))]);
+    assert_eq!(changes(&mut interpreter, 34, &update(5, 200)), [ChangeKind::Insert(row(200, "b"))]);
+    assert_eq!(changes(&mut interpreter, 35, &update(100, 5)), [ChangeKind::Delete(row(100, "a"))]);
+    assert_eq!(doubts(&mut interpreter), []);
+}
+
+#[test]
+fn a_late_commit_into_a_truncated_hash_partition_leaves_nothing() {
+    let hashed = |version, ids: [i64; 2]| {
+        let definitions = ids.map(|id| json!({"id": id, "name": {"O": "p", "L": "p"}}));
+        partitioned(version, json!({"type": 2, "enable": true, "expr": "`id`", "definitions": definitions}))
+    };
+    let mut interpreter =
+        during(job_type::TRUNCATE_TABLE_PARTITION, &hashed(2, [11, 12]), &hashed(5, [11, 13]));
+    moved(&mut interpreter, 31, &insert(3, 1));
+    let kept = [-3, -2, 2, 3].map(|id| changes(&mut interpreter, 32, &insert(2, id)).len());
+    assert_eq!(kept, [0, 1, 1, 0]);
+}
+
+#[test]
+fn a_late_commit_whose_partition_is_unknown_puts_the_table_in_doubt() {
+    let mut interpreter = during_drop_partition("`id` DIV 2");
+    moved(&mut interpreter, 31, &insert(3, 2));
+    changes(&mut interpreter, 31, &insert(3, 2));
+    assert_eq!(doubts(&mut interpreter), []);
+    assert_eq!(changes(&mut interpreter, 32, &insert(2, 1)).len(), 1);
+    assert_eq!(doubts(&mut interpreter), [("d.t".into(), DoubtCause::DdlUnderWrites, None)]);
+}
+
+#[test]
+fn rows_keep_the_column_that_a_running_alter_has_added() {
+    let builder = TableBuilder::new(TableId(10), "t", SchemaVersion(5))
+        .column("id", ColumnType::bigint())
+        .column("v", ColumnType::varchar(20))
+        .column("c", ColumnType::bigint());
+    let mut json: serde_json::Value =
+        serde_json::from_slice(&builder.primary_key(&["id"]).build().json).unwrap();
+    json["update_timestamp"] = json!(48);
+    let after = parse_table(&json.to_string().into(), SchemaVersion(5)).unwrap();
+    let mut interpreter = during(job_type::MULTI_SCHEMA_CHANGE, &table(10, "t", 2), &after);
+    let wide: Row = [row(1, "a"), vec![Some(Value::Int(7))]].concat();
+    let body = dml(3, 10, vec![insert_row(&after, 0, &wide).unwrap()]);
+
+    let alter = moved(&mut interpreter, 31, &body);
+    let [SchemaChange::AlterTable { before, after }] = &alter.changes[..] else { panic!("{alter:?}") };
+    assert_eq!((before.table.columns.len(), after.table.columns.len()), (2, 3));
+    assert_eq!(changes(&mut interpreter, 31, &body), [ChangeKind::Insert(wide)]);
+}
+
+/// The user may stop just before the DDL, to get the partition back.
+#[test]
+fn a_ddl_does_not_move_across_a_stop() {
+    let mut interpreter = during_drop_partition("`id`");
+    interpreter.set_next_stop(Some(CommitTs::new(49)));
+    assert_eq!(changes(&mut interpreter, 31, &insert(3, 2)).len(), 1);
+    assert_eq!(doubts(&mut interpreter), [("d.t".into(), DoubtCause::DdlUnderWrites, Some(JobId(JOB)))]);
+    assert!(matches!(event(&mut interpreter, 50, &ddl(JOB)), Event::Ddl(_)));
+}
+
+#[test]
+fn a_ddl_without_rows_in_its_steps_stays_at_its_record() {
+    let mut interpreter = during_drop_partition("`id`");
+    assert!(matches!(event(&mut interpreter, 50, &ddl(JOB)), Event::Ddl(_)));
+    assert_eq!(changes(&mut interpreter, 51, &insert(3, 2)).len(), 1, "it was written after the drop");
+    assert_eq!(doubts(&mut interpreter), []);
+}
+
+#[test]
+fn the_frozen_mark_moves_its_job() {
+    let frozen = include_bytes!("../../../../testdata/formats/job-in-effect-1.json");
+    let after = ranges(5, "`id`", &[(12, "MAXVALUE")]);
+    let mut objects = vec![database()];
+    objects.push(SchemaObject { json: frozen[..].into(), ..mark(job_type::DROP_TABLE_PARTITION, &after) });
+    let before = ranges(2, "`id`", &[(11, "100"), (12, "MAXVALUE")]);
+    objects.extend(job_with_json(&spec(100, job_type::CREATE_TABLE, 10, 2, Some(&before))));
+    let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(2)));
+    interpreter.add_schema_objects(objects, SchemaVersion(3)).unwrap();
+    interpreter.move_ddls_early(CommitTs::new(20));
+    assert_eq!(moved(&mut interpreter, 31, &insert(3, 2)).job_id, JobId(JOB));
+}

@@ -1,0 +1,84 @@
+//! Tests for the changes that no row carries.
+
+use serde_json::json;
+
+use super::tests::{database, ddl, interpret, job_with_json, spec, table};
+use super::*;
+use crate::Table;
+use crate::meta::{JobSpec, parse_table};
+
+fn with_field(table: &Table, name: &str, value: serde_json::Value) -> Table {
+    let mut json: serde_json::Value = serde_json::from_slice(&table.json).unwrap();
+    json[name] = value;
+    parse_table(&json.to_string().into(), table.version).unwrap()
+}
+
+/// An interpreter that has read the creation of the table `t` (10) and the sequence `s` (11).
+fn interpreter() -> Interpreter {
+    let sequence = with_field(&table(11, "s", 3), "sequence", json!({"sequence_start": 1}));
+    let mut objects = vec![database()];
+    objects.extend(job_with_json(&spec(100, job_type::CREATE_TABLE, 10, 2, Some(&table(10, "t", 2)))));
+    objects.extend(job_with_json(&spec(101, job_type::CREATE_SEQUENCE, 11, 3, Some(&sequence))));
+    let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(2)));
+    interpreter.add_schema_objects(objects, SchemaVersion(3)).unwrap();
+    interpret(&mut interpreter, 30, &ddl(101)).unwrap();
+    interpreter
+}
+
+/// The names of the tables in doubt, and the values of sequences.
+fn remarks(interpreter: &mut Interpreter, body: &PrewriteBody) -> (Vec<String>, Vec<(String, i64)>) {
+    interpret(interpreter, 40, body).unwrap();
+    let Remarks { doubts, sequences } = interpreter.take_remarks();
+    let sequences = sequences.into_iter().map(|s| (s.sequence.table.name.clone(), s.value));
+    (doubts.iter().map(Doubt::name).collect(), sequences.collect())
+}
+
+fn doubts_of_job(job_type: u8, query: &str, table: &Table) -> Vec<String> {
+    let spec = JobSpec { query, ..spec(102, job_type, table.id.0, 4, Some(table)) };
+    let mut interpreter = interpreter();
+    interpreter.add_schema_objects(job_with_json(&spec), SchemaVersion(4)).unwrap();
+    remarks(&mut interpreter, &ddl(102)).0
+}
+
+#[test]
+fn the_frozen_notice_is_read_and_written() {
+    let frozen = include_bytes!("../../../../testdata/formats/notice-1.bin");
+    let body = PrewriteBody::decode(&frozen[..]).unwrap();
+    assert_eq!(
+        remarks(&mut interpreter(), &body),
+        (vec!["d.t".into(), "*.*".into()], vec![("s".into(), 1000)])
+    );
+
+    let mut notice = Notice::default();
+    (notice.imported_tables, notice.unknown_tables) = (vec![10, 10], vec![77]);
+    notice.sequences.insert(11, 1000);
+    assert_eq!(notice.into_payload(SchemaVersion(3)), frozen);
+}
+
+#[test]
+fn late_rows_of_a_known_table_are_no_reason_for_doubt() {
+    let mut notice = Notice::default();
+    notice.unknown_tables = vec![10];
+    let body = PrewriteBody::decode(notice.into_payload(SchemaVersion(3)).as_slice()).unwrap();
+    assert_eq!(remarks(&mut interpreter(), &body), (vec![], vec![]));
+}
+
+#[test]
+fn a_setval_binlog_gives_the_value_of_its_sequence() {
+    let body = PrewriteBody { ddl_query: Some("SELECT SETVAL(`D`.`s`, 23);".into()), ..ddl(1) };
+    assert_eq!(remarks(&mut interpreter(), &body), (vec![], vec![("s".into(), 23)]));
+}
+
+#[test]
+fn a_table_that_br_creates_is_in_doubt() {
+    let new = table(12, "u", 4);
+    assert_eq!(doubts_of_job(job_type::CREATE_TABLE, "/*from(br)*/CREATE TABLE `u` (…)", &new), ["d.u"]);
+    assert_eq!(doubts_of_job(job_type::CREATE_TABLE, "CREATE TABLE `u` (…)", &new), [""; 0]);
+}
+
+#[test]
+fn a_table_in_import_mode_is_in_doubt() {
+    let in_mode = |mode: u8| with_field(&table(10, "t", 4), "mode", json!(mode));
+    assert_eq!(doubts_of_job(job_type::ALTER_TABLE_MODE, "skip", &in_mode(1)), ["d.t"]);
+    assert_eq!(doubts_of_job(job_type::ALTER_TABLE_MODE, "skip", &in_mode(0)), [""; 0]);
+}

@@ -1,0 +1,112 @@
+//! Adds the databases that a DDL's text took from its session.
+//!
+//! A job names only the database of the object that it changes, and readers run the text there. If the session was in
+//! another database, a name without a database would mean another table.
+
+use serde_json::Value as Json;
+
+use super::state::State;
+use crate::sql::{Token, TokenKind, tokens};
+use crate::{Ddl, SchemaChange, Table, TableKind, TableRef};
+
+/// Returns the DDL's text with these names qualified. `None`: the text is right in the DDL's own database.
+pub(super) fn qualified_text(ddl: &Ddl, state: &State) -> Option<String> {
+    let words: Vec<Token<'_>> = tokens(&ddl.query).collect();
+    let after = |keyword: &'static str| {
+        let positions = words.iter().enumerate().filter(move |(_, word)| word.is_word(keyword));
+        positions.map(|(at, _)| at + 1)
+    };
+    // Each place of a table's name in the text, with the table that it stands for.
+    let names: Vec<(usize, TableRef)> = match ddl.changes.as_slice() {
+        [SchemaChange::ExchangePartition { partitioned, plain }] => {
+            after("table").zip([partitioned.clone(), plain.clone()]).collect()
+        }
+        [SchemaChange::CreateTable(view) | SchemaChange::AlterTable { after: view, .. }]
+            if view.table.kind == TableKind::View =>
+        {
+            return view_text(ddl, &words, view);
+        }
+        // Only a statement that names the new table's database can come from a session in another one.
+        [SchemaChange::CreateTable(table)] if words.iter().take(7).any(|word| word.is_symbol('.')) => {
+            let at = after("like").next().filter(|at| *at <= 10)?;
+            let mut patterns: Vec<TableRef> = state.tables_named(&name_of(words.get(at)?)?).collect();
+            patterns.retain(|pattern| has_same_shape(&pattern.table, &table.table));
+            patterns.sort_by_key(|pattern| (pattern.schema != table.schema, pattern.table.id));
+            vec![(at, patterns.into_iter().next()?)]
+        }
+        _ => return None,
+    };
+    let mut text = ddl.query.clone();
+    for (at, table) in names.into_iter().rev() {
+        let is_qualified = words.get(at + 1).is_some_and(|word| word.is_symbol('.'));
+        if !is_qualified && table.schema.to_lowercase() != ddl.schema.to_lowercase() {
+            text.insert_str(words.get(at)?.start, &format!("{}.", quote(&table.schema)));
+        }
+    }
+    (text != ddl.query).then_some(text)
+}
+
+/// Reads a name. With `ANSI_QUOTES`, it may stand in double quotes.
+fn name_of(token: &Token<'_>) -> Option<String> {
+    let quoted = || Some(token.text.strip_prefix('"')?.strip_suffix('"')?.replace("\"\"", "\""));
+    token.name().or_else(quoted)
+}
+
+fn has_same_shape(a: &Table, b: &Table) -> bool {
+    let columns = |table: &Table| -> Vec<_> {
+        let visible = table.columns.iter().filter(|column| column.is_visible());
+        visible.map(|c| (c.name.clone(), c.ty.clone(), c.default.clone(), c.generated_expr.clone())).collect()
+    };
+    let indexes = |table: &Table| -> Vec<_> {
+        table.indexes.iter().filter(|index| index.public).map(|i| (i.name.clone(), i.unique)).collect()
+    };
+    columns(a) == columns(b) && indexes(a) == indexes(b) && a.partitioned == b.partitioned
+}
+
+/// Replaces the query of a view by the one that TiDB has stored, if the text depends on the session: on its database, or on
+/// how its `sql_mode` reads `"` and `||`. The stored query has neither dependence.
+fn view_text(ddl: &Ddl, words: &[Token<'_>], view: &TableRef) -> Option<String> {
+    let json: Json = serde_json::from_slice(&view.table.json).ok()?;
+    let query = json.get("view")?.get("view_select")?.as_str()?;
+    let stored: Vec<Token<'_>> = tokens(query).collect();
+    let qualified_names = |words: &[Token<'_>]| -> Vec<(String, String)> {
+        let pairs = words.windows(3).filter(|pair| pair[1].is_symbol('.'));
+        pairs
+            .filter_map(|pair| Some((name_of(&pair[0])?.to_lowercase(), name_of(&pair[2])?.to_lowercase())))
+            .collect()
+    };
+    let written = qualified_names(words);
+    let sources = stored
+        .windows(4)
+        .filter(|w| ["from", "join"].iter().any(|word| w[0].is_word(word)) || w[0].is_symbol('('));
+    let is_from_session =
+        |name: &(String, String)| name.0 != ddl.schema.to_lowercase() && !written.contains(name);
+    let is_table = |name: &(String, String)| {
+        !stored
+            .windows(2)
+            .any(|w| w[0].is_word("as") && name_of(&w[1]).is_some_and(|alias| alias.to_lowercase() == name.0))
+    };
+    let names_view_database =
+        words.iter().skip_while(|word| !word.is_word("view")).nth(2).is_some_and(|word| word.is_symbol('.'));
+    let uses_session = names_view_database
+        && sources
+            .flat_map(|w| qualified_names(&w[1..]))
+            .any(|name| is_from_session(&name) && is_table(&name));
+    let uses_mode = words.iter().any(|word| word.kind == TokenKind::Text && word.text.starts_with('"'))
+        || words.windows(2).any(|pair| pair[0].is_symbol('|') && pair[1].is_symbol('|'));
+    if !uses_session && !uses_mode {
+        return None;
+    }
+    let head = ddl.query.get(..words.iter().find(|word| word.is_word("view"))?.end())?;
+    let columns: Vec<String> = view.table.columns.iter().map(|column| quote(&column.name)).collect();
+    Some(format!(
+        "{head} {}.{} ({}) AS {query}",
+        quote(&view.schema),
+        quote(&view.table.name),
+        columns.join(", ")
+    ))
+}
+
+fn quote(name: &str) -> String {
+    format!("`{}`", name.replace('`', "``"))
+}
