@@ -102,7 +102,14 @@ pub(crate) async fn heartbeat(context: SharedContext, mut now: Ts) {
             Ok(Some(rival)) => {
                 rivals.report(&context, &rival, Range { after: previous.into(), through: now.into() }).await
             }
-            Err(error) => tracing::error!(%error, "send heartbeat failed"),
+            Err(error) => {
+                tracing::error!(%error, "send heartbeat failed");
+                continue;
+            }
+        }
+        let captures = context.settings.capture.is_some();
+        if let Err(error) = context.registry.note_imports(now.into(), captures).await {
+            tracing::warn!(%error, "cannot look for running imports");
         }
     }
 }

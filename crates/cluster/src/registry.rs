@@ -6,8 +6,10 @@ mod directory;
 mod etcd;
 pub(crate) mod files;
 mod hold;
+mod imports;
 mod name_lease;
 mod restore;
+mod skips;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -18,6 +20,7 @@ use serde::de::DeserializeOwned;
 use tracing::warn;
 
 pub use self::hold::Hold;
+pub use self::imports::Import;
 pub use self::name_lease::{LeaseHolder, NameLease};
 use crate::{Error, NodeKind, NodeStatus, TidbServer};
 
@@ -118,6 +121,18 @@ impl Registry {
         match &self.backend {
             Backend::Etcd(etcd) => etcd.tidb_servers().await,
             Backend::Directory(_) => Ok(Vec::new()),
+        }
+    }
+
+    /// Whether a TiDB server with a keyspace has used this PD. Such a server keeps its entries under a prefix of its own:
+    /// <https://github.com/pingcap/tidb/blob/v7.5.0/pkg/keyspace/keyspace.go>.
+    ///
+    /// # Errors
+    /// When the registry cannot be reached.
+    pub async fn has_keyspaces(&self) -> Result<bool, Error> {
+        match &self.backend {
+            Backend::Etcd(etcd) => Ok(!etcd.names_under("/keyspaces/tidb/").await?.is_empty()),
+            Backend::Directory(_) => Ok(false),
         }
     }
 

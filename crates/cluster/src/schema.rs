@@ -176,7 +176,12 @@ impl<K: SchemaStorage> SchemaFollower<K> {
         if through > self.tracker.complete_through() {
             let mut objects = self.read_tables_without_job(through, version, read_ts).await?;
             objects.extend(self.read_databases(through, read_ts).await?);
-            objects.extend(self.read_enforced_indexes(through, read_ts).await?);
+            // A version has one list of enforced indexes, and a mark includes it.
+            let marks = self.read_jobs_in_effect(through, read_ts).await?;
+            let marked: HashSet<_> = marks.iter().map(|mark| (mark.id, mark.schema_version)).collect();
+            let lists = self.read_enforced_indexes(through, read_ts).await?.into_iter();
+            objects
+                .extend(lists.filter(|list| !marked.contains(&(list.id, list.schema_version))).chain(marks));
             self.storage.save(objects, through).await?;
             self.tracker.advance(through);
             tracing::info!(version = %through, "stored new schema versions");
@@ -355,6 +360,39 @@ impl<K: SchemaStorage> SchemaFollower<K> {
             databases.extend(database.map(|object| SchemaObject { finished_ts: newer_than.raw(), ..object }));
         }
         Ok(databases)
+    }
+
+    /// Marks the versions up to `through` at which a job was in effect, although its binlog comes later.
+    async fn read_jobs_in_effect(
+        &self,
+        through: SchemaVersion,
+        read_ts: Ts,
+    ) -> Result<Vec<SchemaObject>, FollowError> {
+        let steps = self.tracker.steps_of_early_jobs(through);
+        let running = match steps.iter().any(|(_, job)| job.is_none()) {
+            true => self.reader.running_jobs(read_ts).await?,
+            false => Vec::new(),
+        };
+        let mut marks = Vec::new();
+        for (diff, ended) in steps {
+            // The jobs on a table run in the order of their ids.
+            let job = ended.or_else(|| running.iter().find(|job| job.table_id == diff.table_id.0));
+            let Some(job) = job.filter(|job| job.was_in_effect_at(diff)) else { continue };
+            let table = match job.last_table() {
+                Some(table) => Some(table),
+                None => self
+                    .reader
+                    .table(diff.schema_id, diff.table_id, diff.version, read_ts)
+                    .await?
+                    .map(|t| t.json),
+            };
+            let mark = table.map(|table| job.mark_in_effect(diff.version, &table)).transpose();
+            marks.extend(mark.map_err(|cause| FollowError::InvalidObject {
+                object: format!("DDL job {}", job.id),
+                cause,
+            })?);
+        }
+        Ok(marks)
     }
 
     /// Finds out which unique indexes TiDB still enforces during index drops. Reads the table's current state, which

@@ -37,6 +37,14 @@ pub(crate) async fn check_source(captures: bool, store: &Store, registry: &Regis
     if captures {
         let servers =
             registry.tidb_servers().await.map_err(Error::cluster("cannot list the TiDB servers"))?;
+        if registry.has_keyspaces().await.map_err(Error::cluster("cannot list the TiDB servers"))? {
+            let text =
+                "TiDB servers of this cluster have a keyspace-name, and a pump cannot capture a keyspace";
+            if servers.is_empty() {
+                return Err(Error::Config(text.to_owned()));
+            }
+            tracing::warn!("{text}: it stores only the changes of the other servers");
+        }
         let senders = servers.iter().filter(|server| server.binlog_status == BinlogStatus::On);
         let servers: Vec<String> = senders.map(TidbServer::address).collect();
         if !servers.is_empty() {

@@ -189,6 +189,19 @@ impl Etcd {
         Ok(response.kvs().iter().filter_map(|pair| serde_json::from_slice(pair.value()).ok()).collect())
     }
 
+    /// Lists the first keys with a prefix, without that prefix.
+    pub(super) async fn names_under(&self, prefix: &'static str) -> Result<Vec<String>, Error> {
+        const MAX_NAMES: i64 = 100;
+        let list = |mut client: Client| async move {
+            client
+                .get(prefix, Some(GetOptions::new().with_prefix().with_keys_only().with_limit(MAX_NAMES)))
+                .await
+        };
+        let response = self.call("list", list).await?;
+        let names = response.kvs().iter().filter_map(|pair| pair.key_str().ok()?.strip_prefix(prefix));
+        Ok(names.map(str::to_owned).collect())
+    }
+
     async fn read(&self, key: &str) -> Result<etcd_client::GetResponse, Error> {
         self.call("get", |mut client| {
             let key = key.to_owned();

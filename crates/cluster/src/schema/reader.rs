@@ -1,7 +1,7 @@
 //! Reads TiDB's schema from TiKV, page by page.
 
 use crate::{KeyValue, TikvClient};
-use binlog_catalog::meta::{self, SchemaDiff};
+use binlog_catalog::meta::{self, JobStep, SchemaDiff};
 use binlog_proto::store::SchemaObject;
 use binlog_types::{JobId, SchemaVersion, TableId, Ts};
 use bytes::Bytes;
@@ -67,6 +67,13 @@ impl MetaReader {
         let key = meta::job_key(id);
         let value = self.tikv.get(&key, read_ts).await?;
         value.map(|value| raw_job(KeyValue { key, value })).transpose()
+    }
+
+    /// Reads the first page of the jobs that are not in the history yet. The running ones are the oldest.
+    pub(super) async fn running_jobs(&self, read_ts: Ts) -> Result<Vec<JobStep>, FollowError> {
+        let (start, end) = meta::running_jobs_range();
+        let pairs = self.tikv.scan(&start, &end, PAGE_SIZE, read_ts).await?;
+        Ok(pairs.iter().filter_map(|pair| JobStep::of_row(&pair.value).ok()).collect())
     }
 
     /// Reads all databases, with the version 0.

@@ -16,11 +16,14 @@
 //! them.
 
 mod diffs;
+mod early_jobs;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
-use binlog_catalog::meta::{Job, SchemaDiff, enforced_indexes_object, job_type, may_drop_unique_index};
+use binlog_catalog::meta::{
+    Job, JobStep, SchemaDiff, enforced_indexes_object, job_type, may_drop_unique_index,
+};
 use binlog_proto::store::{ObjectKind, SchemaObject};
 use binlog_types::{SchemaVersion, TableId, Ts};
 
@@ -52,6 +55,8 @@ struct OpenVersion {
     undone_table: Option<i64>,
     /// A job exchanged a partition. The job contains only one of the two tables; the diff names both.
     is_exchange: bool,
+    /// The job that ended with this version, if it is of a kind that can take effect earlier.
+    early_job: Option<JobStep>,
     first_seen: Option<Duration>,
     /// A lower bound for the time at which the version was created; zero if unknown.
     newer_than: Ts,
@@ -193,6 +198,14 @@ impl VersionTracker {
                 let existing_tables = objects.iter().filter(is_table).filter(|o| !o.dropped);
                 enforced_indexes
                     .extend(existing_tables.filter_map(|o| Some((o.id, enforced_indexes_object(o).ok()?))));
+            }
+            if matches!(
+                job.job_type,
+                job_type::DROP_TABLE_PARTITION
+                    | job_type::TRUNCATE_TABLE_PARTITION
+                    | job_type::MULTI_SCHEMA_CHANGE
+            ) {
+                open.early_job = objects.last().and_then(|job| JobStep::parse(job.json.clone()).ok());
             }
             open.is_exchange |= job.job_type == job_type::EXCHANGE_TABLE_PARTITION;
             open.job = Some(JobVersion { tables, enforced_indexes, started_at: Ts::new(started) });

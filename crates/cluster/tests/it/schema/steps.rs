@@ -120,3 +120,28 @@ async fn a_step_that_took_nothing_says_so() {
     site.settle().await;
     assert_eq!((site.kept.complete_version(), site.kept.steps(10)), (SchemaVersion(5), vec![(2, all())]));
 }
+
+/// The jobs that the stored versions of a table are marked with.
+fn marks(site: &Site) -> Vec<(i64, i64)> {
+    let mark = |object: &binlog_proto::store::SchemaObject| {
+        let json: serde_json::Value = serde_json::from_slice(&object.json).ok()?;
+        Some((object.schema_version, json["job_in_effect"]["id"].as_i64()?))
+    };
+    site.kept.objects().iter().filter_map(mark).collect()
+}
+
+#[tokio::test]
+async fn the_versions_at_which_a_job_was_in_effect_are_marked() {
+    let mut site = Site::start().await;
+    site.create(100, &table(10, "t", 1));
+    for version in 2..=4 {
+        site.put_version(version, job_type::DROP_TABLE_PARTITION, 10, "");
+    }
+    site.put_job(101, job_type::DROP_TABLE_PARTITION, 10, &table(10, "t", 4));
+    for version in 5..=6 {
+        site.put_version(version, job_type::ADD_COLUMN, 10, "");
+    }
+    site.put_job(102, job_type::ADD_COLUMN, 10, &table(10, "t", 6));
+    site.settle().await;
+    assert_eq!(marks(&site), [(2, 101), (3, 101)]);
+}

@@ -1,0 +1,117 @@
+//! Imports of files into the source that name no table anywhere.
+//!
+//! Since 7.1, Lightning in physical mode and `IMPORT INTO` have a key in PD's etcd while they run: see
+//! <https://github.com/pingcap/tidb/blob/v7.5.0/br/pkg/utils/register.go>. Pumps note these keys in the registry, so that
+//! readers learn of them later, too.
+
+use std::collections::BTreeMap;
+
+use binlog_types::{CommitTs, Doubt, DoubtCause, Range};
+use serde::{Deserialize, Serialize};
+
+use super::{Backend, Registry};
+use crate::Error;
+
+const ENTRY: &str = "imports";
+const TASK_PREFIX: &str = "/tidb/brie/import/";
+const LIGHTNING: &str = "lightning/";
+const IMPORT_INTO: &str = "import-into/";
+/// Beyond this number, the oldest two imports become one.
+const MAX_IMPORTS: usize = 200;
+
+/// The time in which pumps have seen an import.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Import {
+    first_seen: CommitTs,
+    last_seen: CommitTs,
+}
+
+impl Import {
+    /// Returns the doubt for a reader of `range`. `None`: the import ran at another time.
+    pub fn doubt_in(&self, range: Range) -> Option<Doubt> {
+        let reason = "Lightning or IMPORT INTO has put rows as files into tables that it does not name";
+        (range.after < self.last_seen && self.first_seen <= range.through)
+            .then(|| Doubt::about_all(self.first_seen, DoubtCause::Import, reason))
+    }
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Imports {
+    /// The version of the format. A later one only adds fields.
+    version: u32,
+    tasks: BTreeMap<String, Import>,
+}
+
+impl Imports {
+    fn with(self, running: &[String], now: CommitTs) -> Self {
+        let mut tasks = self.tasks;
+        for name in running {
+            let import = tasks.entry(name.clone()).or_insert(Import { first_seen: now, last_seen: now });
+            import.last_seen = import.last_seen.max(now);
+        }
+        let mut tasks: Vec<_> = tasks.into_iter().collect();
+        tasks.sort_by_key(|(_, import)| import.last_seen);
+        let excess = tasks.len().saturating_sub(MAX_IMPORTS);
+        let earliest = tasks.drain(..excess).map(|(_, import)| import.first_seen).min();
+        if let (Some(earliest), Some((_, oldest))) = (earliest, tasks.first_mut()) {
+            oldest.first_seen = oldest.first_seen.min(earliest);
+        }
+        Imports { version: 1, tasks: tasks.into_iter().collect() }
+    }
+}
+
+impl Registry {
+    /// Notes the imports that run now. A pump that `captures` leaves `IMPORT INTO` out, because it learns its table.
+    ///
+    /// # Errors
+    /// When the registry cannot be reached.
+    pub async fn note_imports(&self, now: CommitTs, captures: bool) -> Result<(), Error> {
+        let Backend::Etcd(etcd) = &self.backend else { return Ok(()) };
+        let mut running = etcd.names_under(TASK_PREFIX).await?;
+        running.retain(|name| name.starts_with(LIGHTNING) || !captures && name.starts_with(IMPORT_INTO));
+        if !running.is_empty() {
+            let add = move |earlier: Option<Imports>| earlier.unwrap_or_default().with(&running, now);
+            self.update_entry(ENTRY, add).await?;
+        }
+        Ok(())
+    }
+
+    /// The imports that pumps have noted, by their names.
+    ///
+    /// # Errors
+    /// When the registry cannot be reached, or the entry is unreadable.
+    pub async fn imports(&self) -> Result<BTreeMap<String, Import>, Error> {
+        Ok(self.read_entry::<Imports>(ENTRY).await?.unwrap_or_default().tasks)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn is_doubted(imports: &Imports, after: u64, through: u64) -> bool {
+        let range = Range { after: CommitTs::new(after), through: CommitTs::new(through) };
+        imports.tasks.values().any(|import| import.doubt_in(range).is_some())
+    }
+
+    #[test]
+    fn the_frozen_imports_are_read_and_written() {
+        let frozen = include_str!("../../../../testdata/formats/imports-1.json").trim_end();
+        let running = ["lightning/a".to_owned()];
+        let written = Imports::default().with(&running, CommitTs::new(10)).with(&running, CommitTs::new(20));
+        assert_eq!(serde_json::to_string(&written).unwrap(), frozen);
+        let read: Imports = serde_json::from_str(frozen).unwrap();
+        let ranges = [(0, 9), (0, 10), (19, 30), (20, 30)];
+        assert_eq!(
+            ranges.map(|(after, through)| is_doubted(&read, after, through)),
+            [false, true, true, false]
+        );
+    }
+
+    #[test]
+    fn a_full_list_forgets_no_time() {
+        let add = |imports: Imports, at: u64| imports.with(&[at.to_string()], CommitTs::new(at));
+        let imports = (1..=2 * MAX_IMPORTS as u64).fold(Imports::default(), add);
+        assert_eq!((imports.tasks.len(), is_doubted(&imports, 0, 1)), (MAX_IMPORTS, true));
+    }
+}
