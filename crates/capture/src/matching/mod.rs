@@ -65,7 +65,8 @@ pub(crate) struct Matching {
     /// The last resolved timestamp of this subscription.
     resolved: CommitTs,
     is_scanning: bool,
-    has_met_import: bool,
+    /// The id and the timestamp of the last imported row.
+    last_import: Option<(i64, u64)>,
     /// The prewrites in memory.
     open: HashMap<StartTs, Prewrites>,
     memory: usize,
@@ -82,7 +83,7 @@ impl Matching {
             after,
             resolved: CommitTs::ZERO,
             is_scanning: true,
-            has_met_import: false,
+            last_import: None,
             open: HashMap::new(),
             memory: 0,
             spooled: HashMap::new(),
@@ -103,7 +104,7 @@ impl Matching {
     /// Sets the resolved timestamp.
     pub(crate) fn resolve(&mut self, resolved: CommitTs) {
         self.resolved = self.resolved.max(resolved);
-        // Keep an open transaction if in doubt: it may be one that TiKV lets the resolved timestamp pass before it commits.
+        // Keep an open transaction if unsure: it may be one that TiKV lets the resolved timestamp pass before it commits.
         self.spooled.retain(|start_ts, spooled| match spooled {
             Spooled::Open { has_rollback, .. } => !*has_rollback || start_ts.ts() >= resolved.ts(),
             Spooled::Committed(commit_ts) => *commit_ts > resolved,
@@ -128,15 +129,15 @@ impl Matching {
                 Ok(())
             }
             // Only imported rows have equal timestamps. A scan returns them, but the live feed does not. So no pump
-            // stores them, and replicas stay equal. See `put` in
+            // stores them, and replicas stay equal. One key with an empty row makes the recorder write a notice. See `put` in
             // <https://github.com/tikv/tikv/blob/v8.5.0/components/sst_importer/src/sst_writer.rs>.
             LogType::Committed if row.start_ts == row.commit_ts => {
-                if !std::mem::replace(&mut self.has_met_import, true) {
-                    tracing::warn!(
-                        table_id = split_row_key(&key).map(|(id, _)| id),
-                        commit_ts = row.commit_ts,
-                        "rows were imported as files, and the capture lacks them. Copy the table to the destinations again, and make a new full backup"
-                    );
+                let import = split_row_key(&key).map(|(id, _)| (id, row.commit_ts));
+                let is_ahead = transaction.commit_ts > self.after.max(self.resolved);
+                if import.is_some() && is_ahead && std::mem::replace(&mut self.last_import, import) != import
+                {
+                    let images = Images { new: Some(Box::default()), old: None };
+                    assembly.add(Change { transaction, key, images });
                 }
                 Ok(())
             }

@@ -28,6 +28,9 @@ fn commit(start_ts: u64, commit_ts: u64) -> Row {
 /// Returns the commit_ts and the new value of all changes.
 fn changes(mut assembly: Assembly) -> Vec<(u64, String)> {
     let summary = |change: Change| {
+        if change.images.old.is_none() && change.images.new.as_deref() == Some(&[]) {
+            return (change.transaction.commit_ts.raw(), "an import".to_owned());
+        }
         assert_eq!(change.images.old.as_deref(), Some(&b"old"[..]));
         let new = change.images.new.as_deref().unwrap_or(b"deleted");
         (change.transaction.commit_ts.raw(), String::from_utf8_lossy(new).into_owned())
@@ -87,9 +90,13 @@ fn imported_rows_do_not_stop_the_capture() {
         old_value: "old".into(),
         ..row(LogType::Committed, start_ts, 20, Some(value))
     };
+    let imported = |handle: u8| {
+        let key = [&b"t\x80\0\0\0\0\0\0\x0a_r\x80\0\0\0\0\0\0"[..], &[handle]].concat();
+        Row { key: key.into(), ..committed(20, "imported") }
+    };
     assert_eq!(
-        run(&[committed(20, "imported"), committed(19, "new")], &[]),
-        Ok(vec![(20, "new".to_owned())])
+        run(&[imported(1), imported(2), committed(19, "new")], &[]),
+        Ok(vec![(20, "new".to_owned()), (20, "an import".to_owned())])
     );
 }
 

@@ -14,7 +14,7 @@ use std::io;
 use std::path::PathBuf;
 
 use binlog_catalog::comment_tidb_clauses;
-use binlog_catalog::meta::JOB_TABLE_ID;
+use binlog_catalog::meta::{JOB_TABLE_ID, MAX_GLOBAL_ID, Notice, sequence_of_key};
 use binlog_proto::PrewriteBody;
 use binlog_proto::store::SchemaObject;
 use binlog_types::{CommitTs, Fragment, RecordId, SchemaVersion, StartTs};
@@ -65,12 +65,13 @@ struct OpenTransaction {
     id: RecordId,
     rows: TransactionRows,
     schema_writes: SchemaWrites,
+    notice: Notice,
 }
 
 #[derive(Debug)]
 struct ReadyRecord {
     id: RecordId,
-    /// The schema version of the rows. `None` for a DDL.
+    /// The schema version of the rows. `None` for a DDL or a notice.
     row_version: Option<SchemaVersion>,
     payload: Payload,
     next_sequence: u32,
@@ -139,13 +140,33 @@ impl Recorder {
             id,
             rows: TransactionRows::default(),
             schema_writes: SchemaWrites::default(),
+            notice: Notice::default(),
         });
         let error = |what: &'static str| Error::undecodable(move || what.to_owned(), id.commit_ts);
         match split_row_key(&key) {
-            None => open.schema_writes.add_key(&key, images.new).map_err(error("a change of the schema")),
+            None => {
+                let value = || str::from_utf8(images.new.as_deref()?).ok()?.parse::<i64>().ok();
+                open.notice.sequences.extend(sequence_of_key(&key).and_then(|id| Some((id, value()?))));
+                open.schema_writes.add_key(&key, images.new).map_err(error("a change of the schema"))
+            }
+            Some((key_id, _)) if id.start_ts.raw() == id.commit_ts.raw() => {
+                tracing::warn!(table_id = key_id, commit_ts = %id.commit_ts, "rows were imported as files, which the capture lacks: readers have the table in doubt");
+                open.notice.imported_tables.extend(self.schema.table_with(key_id));
+                Ok(())
+            }
             Some((JOB_TABLE_ID, _)) => open.schema_writes.add_job_row(images).map_err(error("a DDL job")),
             Some((key_id, handle)) => {
-                let Some(target) = self.schema.target(key_id) else { return Ok(()) };
+                let Some(target) = self.schema.target(key_id) else {
+                    let notice = &mut open.notice;
+                    if let (None, Some(row)) = (images.old, images.new) {
+                        notice.imported_tables.extend(self.schema.imported_table(key_id, handle, row.into()));
+                    }
+                    let is_unknown = key_id <= MAX_GLOBAL_ID && self.schema.table_with(key_id).is_none();
+                    if is_unknown && notice.unknown_tables.last() != Some(&key_id) {
+                        notice.unknown_tables.push(key_id);
+                    }
+                    return Ok(());
+                };
                 let row = target.converter.convert(
                     handle,
                     images.old.map(Bytes::from),
@@ -160,10 +181,12 @@ impl Recorder {
     }
 
     fn finish_transaction(&mut self, batch: &mut Batch) -> Result<(), Error> {
-        let Some(OpenTransaction { mut id, rows, mut schema_writes }) = self.open.take() else {
+        let Some(OpenTransaction { mut id, rows, mut schema_writes, notice }) = self.open.take() else {
             return Ok(());
         };
         let (version, commit_ts) = (self.schema.version(), id.commit_ts);
+        // Equal timestamps would mark a fake binlog.
+        id.start_ts = StartTs::new(id.start_ts.raw().min(commit_ts.raw().saturating_sub(1)));
         let mut push = |payload, row_version| {
             self.ready.push_back(ReadyRecord { id, row_version, payload, next_sequence: 0 });
             // If one transaction completes several DDLs, each record needs an identity of its own.
@@ -173,6 +196,10 @@ impl Recorder {
             push(payload, Some(version));
         }
         if schema_writes.is_empty() {
+            // Like a DDL, a notice reaches every reader, whichever tables it selects.
+            if !notice.is_empty() {
+                push(Payload::from(notice.into_payload(version)), None);
+            }
             return Ok(());
         }
         for job in &schema_writes.cleaned_up_jobs {

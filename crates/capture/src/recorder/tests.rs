@@ -90,8 +90,10 @@ fn events_after(store: Option<binlog_storage::Store>, transactions: Vec<Vec<Writ
         Recorder::new(Schema::new(&snapshot, None).unwrap(), CommitTs::new(5), std::env::temp_dir());
     recorder.early_jobs.store = store;
     let mut changes = transactions.into_iter().zip(1..).flat_map(|(writes, number)| {
-        let transaction =
-            RecordId { commit_ts: CommitTs::new(10 * number), start_ts: StartTs::new(10 * number - 5) };
+        // Only imported rows are empty.
+        let is_import = writes.iter().all(|(_, images)| images.new.as_deref() == Some(&[]));
+        let start_ts = StartTs::new(if is_import { 10 * number } else { 10 * number - 5 });
+        let transaction = RecordId { commit_ts: CommitTs::new(10 * number), start_ts };
         writes.into_iter().map(move |(key, images)| Change { transaction, key, images })
     });
     let mut reader = Interpreter::new(Start::Version(SchemaVersion(1)));
@@ -129,6 +131,9 @@ fn describe(reader: &mut Interpreter, record: &Fragment, body: &PrewriteBody, ev
             events.push("index drop".to_owned());
             describe(reader, record, body, events);
         }
+        Interpreted::Skipped(_) if body.ddl_query.is_none() => {
+            events.extend(reader.take_remarks().doubts.iter().map(|doubt| format!("doubt {}", doubt.name())));
+        }
         other => panic!("{other:?}"),
     }
 }
@@ -138,8 +143,7 @@ fn rows_get_an_order_in_which_unique_values_never_collide() {
     let one_update =
         vec![code(10, 1, None, Some(7)), code(10, 2, Some(7), Some(8)), code(10, 3, Some(8), None)];
     let swap = vec![code(10, 1, Some(7), Some(8)), code(10, 2, Some(8), Some(7))];
-    let of_no_table = vec![code(99, 1, None, Some(1))];
-    assert_eq!(events(vec![one_update, swap, of_no_table]), ["DUI", "DDII"]);
+    assert_eq!(events(vec![one_update, swap]), ["DUI", "DDII"]);
 }
 
 #[test]
@@ -279,4 +283,19 @@ fn copies_under_the_own_id_of_a_partitioned_table_are_skipped() {
         json.replace(r#""partition":null"#, r#""partition":{"enable":true,"definitions":[{"id":21}]}"#);
     let switch = vec![put(meta::table_key(2, TableId(10)), Some(json.into()))];
     assert_eq!(events(vec![switch, vec![code(10, 1, None, Some(1)), code(21, 1, None, Some(1))]]), ["I"]);
+}
+
+#[test]
+fn imported_rows_put_their_table_in_doubt() {
+    let insert = |id| vec![code(10, id, None, Some(id))];
+    let imported = (row_key(10, 2), Images { old: None, new: Some(Box::default()) });
+    assert_eq!(events(vec![insert(1), vec![imported], insert(3)]), ["I", "doubt d.t", "I"]);
+}
+
+#[test]
+fn rows_of_a_table_that_no_ddl_has_created_put_every_table_in_doubt() {
+    assert_eq!(
+        events(vec![vec![code(10, 1, None, Some(1)), code(77, 1, None, Some(1))]]),
+        ["I", "doubt *.*"]
+    );
 }

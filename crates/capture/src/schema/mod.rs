@@ -12,6 +12,7 @@ use binlog_catalog::{Error as CatalogError, TableFilter};
 use binlog_cluster::SchemaSnapshot;
 use binlog_proto::store::{ObjectKind, SchemaObject};
 use binlog_types::{CommitTs, SchemaVersion};
+use bytes::Bytes;
 
 pub(crate) use self::tables::RowTarget;
 use self::tables::Tables;
@@ -53,6 +54,16 @@ impl Schema {
     /// The table to which the rows under a table or partition id belong. `None`: they are not captured.
     pub(crate) fn target(&mut self, id: i64) -> Option<&RowTarget> {
         self.tables.target(id)
+    }
+
+    /// The table that has rows under a table or partition id, also if they are not captured.
+    pub(crate) fn table_with(&self, key_id: i64) -> Option<i64> {
+        self.tables.table_with(key_id)
+    }
+
+    /// The table that an `IMPORT INTO` fills, if this is a new row of TiDB's list of imports.
+    pub(crate) fn imported_table(&self, key_id: i64, handle: &[u8], row: Bytes) -> Option<i64> {
+        self.tables.imported_table(key_id, handle, row)
     }
 
     /// All ids under which the selected tables had rows so far, sorted.

@@ -6,9 +6,12 @@ use binlog_catalog::meta::{self, MetaKey};
 use binlog_catalog::{Error, RowConverter, Table, TableFilter};
 use binlog_proto::store::{ObjectKind, SchemaObject};
 use binlog_types::{SchemaVersion, TableId};
+use bytes::Bytes;
 
 /// TiDB writes to this database all the time, for example statistics. Its binlogs never had these rows.
 const SYSTEM_DATABASE: &str = "mysql";
+/// Its table that gets a row for each `IMPORT INTO`: <https://docs.pingcap.com/tidb/stable/sql-statement-show-import-job/>.
+const IMPORT_JOBS: &str = "tidb_import_jobs";
 
 #[derive(Debug, Default)]
 pub(super) struct Tables {
@@ -19,6 +22,8 @@ pub(super) struct Tables {
     /// A partition counts only while it is one of the table's definitions. Before and after that, its rows are copies
     /// that a DDL makes.
     by_key_id: HashMap<i64, TableId>,
+    /// The table of each id whose rows are such copies.
+    by_copy_id: HashMap<i64, TableId>,
     selection: Option<Selection>,
 }
 
@@ -30,6 +35,8 @@ struct Entry {
     before_ddl: Option<Table>,
     /// The table's id, and those of its partitions.
     key_ids: Vec<i64>,
+    /// The ids under which a DDL keeps copies of its rows.
+    copy_ids: Vec<i64>,
     /// Created for the first row.
     target: Option<RowTarget>,
 }
@@ -77,6 +84,18 @@ impl Tables {
         target.as_ref()
     }
 
+    pub(super) fn table_with(&self, key_id: i64) -> Option<i64> {
+        self.by_key_id.get(&key_id).or_else(|| self.by_copy_id.get(&key_id)).map(|id| id.0)
+    }
+
+    pub(super) fn imported_table(&self, key_id: i64, handle: &[u8], row: Bytes) -> Option<i64> {
+        let Entry { database, table, .. } = self.tables.get(&TableId(key_id))?;
+        if table.name != IMPORT_JOBS || self.database_names.get(database)? != SYSTEM_DATABASE {
+            return None;
+        }
+        RowConverter::new(table, None).integer(handle, row, table.column("table_id")?.id)
+    }
+
     /// Applies one step of a DDL. Returns the written tables that have lost a unique index.
     pub(super) fn replace<'a>(
         &mut self,
@@ -117,7 +136,12 @@ impl Tables {
             // After PARTITION BY has switched to the new partitions, TiDB also writes copies under the table's own id.
             let partitions = if table.partitioned { meta::partition_ids(&object.json) } else { Vec::new() };
             let key_ids = if partitions.is_empty() { vec![object.id] } else { partitions };
-            self.insert(Entry { database, table, before_ddl, key_ids, target: None });
+            let mut copy_ids = Vec::new();
+            if table.partitioned {
+                copy_ids = meta::reorganised_partition_ids(&object.json);
+                copy_ids.push(object.id);
+            }
+            self.insert(Entry { database, table, before_ddl, key_ids, copy_ids, target: None });
         }
         Ok(lost_unique_index)
     }
@@ -141,6 +165,7 @@ impl Tables {
             }
         }
         self.by_key_id.extend(entry.key_ids.iter().map(|key_id| (*key_id, id)));
+        self.by_copy_id.extend(entry.copy_ids.iter().map(|copy_id| (*copy_id, id)));
         self.tables.insert(id, entry);
     }
 
@@ -148,6 +173,9 @@ impl Tables {
         let entry = self.tables.remove(&id)?;
         for key_id in &entry.key_ids {
             self.by_key_id.remove(key_id);
+        }
+        for copy_id in &entry.copy_ids {
+            self.by_copy_id.remove(copy_id);
         }
         Some(entry)
     }
