@@ -1,6 +1,6 @@
 //! A batch of decoded events.
 
-use binlog_catalog::Event;
+use binlog_catalog::{Event, Remarks};
 use binlog_types::{CommitTs, SchemaVersion, TableId};
 
 use crate::pump::budget::Permit;
@@ -12,7 +12,7 @@ pub struct EventBatch {
     /// The events that the filter selected.
     pub events: Vec<Event>,
     /// Every event at or below this commit_ts is in this batch or an earlier one, or was filtered out. The last events of a batch can lie
-    /// above it, because more events with their commit_ts follow.
+    /// above it, because more events with their commit_ts follow, or because a DDL has come before its record.
     pub complete_through: CommitTs,
     /// The version of the last DDL at or below `complete_through`.
     pub schema_version: SchemaVersion,
@@ -21,6 +21,8 @@ pub struct EventBatch {
     /// Tables that a later RECOVER or FLASHBACK brings back. A table is listed before the event that drops it. Empty if the stream has
     /// fetched no new schema since the last batch.
     pub recovered_later: Vec<TableId>,
+    /// The tables that these records put in doubt, and the values of sequences.
+    pub remarks: Remarks,
     /// Whether this is the last batch.
     pub is_last: bool,
     /// Whether the stream has returned events above `complete_through`. A destination that has applied them is in a state that the source

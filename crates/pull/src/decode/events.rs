@@ -4,21 +4,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_catalog::{
-    Ddl, Event, Interpreted, InterpretedLarge, Interpreter, PayloadReader as _, SkipReason, Start,
-    TableFilter, Transaction,
+    Ddl, Event, Interpreted, InterpretedLarge, Interpreter, PayloadReader as _, Start, TableFilter,
 };
-use binlog_types::{CommitTs, SchemaVersion, Ts};
+use binlog_types::{CommitTs, SchemaVersion};
 use tokio::time::Instant;
 
 use crate::decode::batch_in_progress::{
     BatchInProgress, LargeInProgress, MissingSchema, NextAction, SchemaWait, memory_of,
 };
 use crate::decode::filter_event::filter_event;
+use crate::decode::skipping::{
+    SKIPPED_JOB_TIMEOUT, SKIPPED_VERSION_TIMEOUT, doubts_of_skip, interpret_record, skipped_tables,
+    unreadable_skip, without_effect,
+};
 use crate::pump::budget::ByteBudget;
 use crate::pump::spool::SpoolFile;
 use crate::schema_history::fetcher::pause_before_retry;
 use crate::{
-    Error, EventBatch, EventFilter, FeedMember, Member, MergedStream, Record, SchemaFetcher, SchemaStart,
+    Error, EventBatch, EventFilter, FeedMember, Member, MergedStream, SchemaFetcher, SchemaStart,
     SkippedCommits, StreamOptions, StreamStatus,
 };
 
@@ -26,10 +29,6 @@ use crate::{
 const SCHEMA_ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often to log what the stream waits for.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
-
-/// How long to wait for the DDL job of a DDL that the operator skips. This is long, because TiDB stores a finished job only when no
-/// transaction uses the old schema any more.
-const SKIPPED_JOB_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Reads the events of all pumps in order: a [`MergedStream`] with a [`SchemaFetcher`], an [`Interpreter`] and a filter. Drainer, reparo
 /// and tools read binlogs through it.
@@ -54,6 +53,10 @@ pub struct EventStream {
     event_budget: Arc<ByteBudget>,
     /// A decoded batch that waits for memory from `event_budget`.
     decoded_batch: Option<EventBatch>,
+    /// The end of the stream, if it has one.
+    through: Option<CommitTs>,
+    /// While a DDL has come before its record: the position before the first such DDL, and the schema version there.
+    before_early_ddl: Option<(CommitTs, SchemaVersion)>,
 }
 
 impl EventStream {
@@ -78,15 +81,17 @@ impl EventStream {
         mut filter: EventFilter,
     ) -> Self {
         let schema = SchemaFetcher::new(options.cluster, members.clone())
-            .with_options(options.connect.clone(), schema_start(start), options.schema_source.clone())
+            .with_options(options.connect.clone(), SchemaStart::of(start), options.schema_source.clone())
             .with_stored_histories(options.stored_histories.clone());
         let mut interpreter = Interpreter::new(start);
+        interpreter.move_ddls_early(options.after);
         interpreter.set_unknown_ddl(options.unknown_ddl);
         interpreter.set_virtual_values(options.virtual_values);
         if let Some(wants_table) = filter.wants_table.take() {
             interpreter.set_table_filter(wants_table);
         }
         let (skipped_commits, highest_commit_ts) = (options.skipped_commits.clone(), options.after);
+        let through = options.through;
         let event_budget = ByteBudget::new(options.memory_budget / 4 * 3);
         let options = StreamOptions { memory_budget: options.memory_budget / 4, ..options };
         let stream = MergedStream::with_spool(options, members);
@@ -104,6 +109,8 @@ impl EventStream {
             schema_before_highest: SchemaVersion(0),
             event_budget,
             decoded_batch: None,
+            through,
+            before_early_ddl: None,
         }
     }
 
@@ -160,44 +167,81 @@ impl EventStream {
                 self.highest_commit_ts = commit_ts;
                 self.schema_before_highest = self.interpreter.schema_version();
             }
+            self.interpreter.set_next_stop(
+                self.skipped_commits.next_above(commit_ts).into_iter().chain(self.through).min(),
+            );
             if decoding.batch.spool_files.contains_key(&decoding.next_index) {
                 return self.decode_large();
             }
             let skip = self.skipped_commits.contains(commit_ts);
-            let missing_schema = match interpret_record(&mut self.interpreter, record, skip)? {
-                Interpreted::EarlyIndexDrop(ddl) => {
-                    decoding.decoded.events.extend((self.filter.filter_event)(Event::Ddl(ddl)));
-                    continue;
-                }
-                Interpreted::Event(event) => {
-                    let event = (self.filter.filter_event)(event);
-                    match event.map(|event| if skip { without_effect(event) } else { event }) {
-                        Some(event) => {
-                            decoding.decoded.memory_bytes += memory_of(&event);
-                            decoding.decoded.events.push(event);
-                        }
-                        None => decoding.decoded.skipped_count += 1,
+            let record_is_ddl = skip && record.body().is_ok_and(|body| body.ddl_job_id > 0);
+            let doubts = &mut decoding.decoded.remarks.doubts;
+            let missing_schema =
+                match interpret_record(&mut self.interpreter, record, skip.then_some(doubts))? {
+                    Interpreted::EarlyIndexDrop(ddl) => {
+                        self.add_early_ddl(ddl);
+                        return Ok(NextAction::Yield);
                     }
-                    None
-                }
-                Interpreted::Skipped(reason) => {
-                    tracing::debug!(%commit_ts, ?reason, "skipped");
-                    decoding.decoded.skipped_count += 1;
-                    None
-                }
-                Interpreted::NeedVersion(version) => Some(MissingSchema::Version(version)),
-                // A skipped DDL still changes the schema, so its job is needed. Only if the job does not come in time, go on without it.
-                Interpreted::NeedJob(job)
-                    if skip
-                        && decoding.wait_for_schema(MissingSchema::Job(job), commit_ts).since.elapsed()
-                            >= SKIPPED_JOB_TIMEOUT =>
-                {
-                    tracing::warn!(%commit_ts, %job, "skipped a DDL as the operator ordered, without waiting any longer for its DDL job");
-                    decoding.decoded.skipped_count += 1;
-                    None
-                }
-                Interpreted::NeedJob(job) => Some(MissingSchema::Job(job)),
-            };
+                    Interpreted::Event(event) => {
+                        if skip {
+                            decoding
+                                .decoded
+                                .remarks
+                                .doubts
+                                .extend(doubts_of_skip(&mut self.interpreter, &event));
+                        }
+                        let event = (self.filter.filter_event)(event);
+                        match if skip { event.and_then(without_effect) } else { event } {
+                            Some(event) => {
+                                decoding.decoded.memory_bytes += memory_of(&event);
+                                decoding.decoded.events.push(event);
+                            }
+                            None => decoding.decoded.skipped_count += 1,
+                        }
+                        None
+                    }
+                    Interpreted::Skipped(reason) => {
+                        tracing::debug!(%commit_ts, ?reason, "skipped");
+                        decoding.decoded.skipped_count += 1;
+                        None
+                    }
+                    Interpreted::NeedVersion(version)
+                        if skip
+                            && decoding
+                                .wait_for_schema(MissingSchema::Version(version), commit_ts)
+                                .since
+                                .elapsed()
+                                >= SKIPPED_VERSION_TIMEOUT
+                            && !record_is_ddl =>
+                    {
+                        decoding
+                            .decoded
+                            .remarks
+                            .doubts
+                            .push(unreadable_skip(commit_ts, "its schema is missing"));
+                        decoding.decoded.skipped_count += 1;
+                        None
+                    }
+                    Interpreted::NeedVersion(version) => Some(MissingSchema::Version(version)),
+                    // A skipped DDL still changes the schema, so its job is needed. Only if the job does not come in time, go on without it.
+                    Interpreted::NeedJob(job)
+                        if skip
+                            && decoding
+                                .wait_for_schema(MissingSchema::Job(job), commit_ts)
+                                .since
+                                .elapsed()
+                                >= SKIPPED_JOB_TIMEOUT =>
+                    {
+                        decoding
+                            .decoded
+                            .remarks
+                            .doubts
+                            .push(unreadable_skip(commit_ts, "its DDL job is missing"));
+                        decoding.decoded.skipped_count += 1;
+                        None
+                    }
+                    Interpreted::NeedJob(job) => Some(MissingSchema::Job(job)),
+                };
             match missing_schema {
                 Some(missing) => {
                     return Ok(NextAction::FetchSchema(decoding.wait_for_schema(missing, commit_ts)));
@@ -224,18 +268,31 @@ impl EventStream {
             interpreter.begin_large(start_ts, commit_ts, payload).map_err(interpret_error)
         };
         let Some(large) = &mut decoding.large else {
-            if self.skipped_commits.contains(commit_ts) {
-                tracing::warn!(%commit_ts, bytes = spool_file.len(), "skipped as the operator ordered: its changes are not applied");
-                decoding.skip_record();
-                return Ok(NextAction::Yield);
-            }
-            match begin_large(&mut self.interpreter)? {
+            let skip = self.skipped_commits.contains(commit_ts);
+            let begun = match begin_large(&mut self.interpreter) {
+                Err(error) if skip => {
+                    decoding.decoded.remarks.doubts.push(unreadable_skip(commit_ts, &error.to_string()));
+                    decoding.skip_record();
+                    return Ok(NextAction::Yield);
+                }
+                begun => begun?,
+            };
+            match begun {
+                InterpretedLarge::Rows(large) if skip => {
+                    let tables = self.interpreter.tables_of(&large);
+                    decoding.decoded.remarks.doubts.extend(skipped_tables(
+                        &mut self.interpreter,
+                        tables.iter(),
+                        commit_ts,
+                    ));
+                    decoding.skip_record();
+                }
                 InterpretedLarge::NeedVersion(version) => {
                     let missing = MissingSchema::Version(version);
                     return Ok(NextAction::FetchSchema(decoding.wait_for_schema(missing, commit_ts)));
                 }
                 InterpretedLarge::EarlyIndexDrop(ddl) => {
-                    decoding.decoded.events.extend((self.filter.filter_event)(Event::Ddl(ddl)));
+                    self.add_early_ddl(ddl);
                     return Ok(NextAction::Yield);
                 }
                 InterpretedLarge::NoRows => {
@@ -266,8 +323,8 @@ impl EventStream {
                 None => match begin_large(&mut self.interpreter)? {
                     InterpretedLarge::Rows(large) => decoding.large = Some(LargeInProgress::Returning(large)),
                     InterpretedLarge::EarlyIndexDrop(ddl) => {
-                        decoding.decoded.events.extend((self.filter.filter_event)(Event::Ddl(ddl)));
                         decoding.large = None;
+                        self.add_early_ddl(ddl);
                     }
                     InterpretedLarge::NeedVersion(_) | InterpretedLarge::NoRows => decoding.large = None,
                 },
@@ -291,6 +348,22 @@ impl EventStream {
             }
         }
         Ok(NextAction::Yield)
+    }
+
+    /// Adds a DDL that comes before the current record.
+    fn add_early_ddl(&mut self, ddl: Ddl) {
+        let Some(BatchInProgress { decoded, .. }) = &mut self.decoding else { return };
+        let skip = !ddl.early_index_drop && self.skipped_commits.contains(ddl.commit_ts);
+        if !ddl.early_index_drop {
+            self.before_early_ddl
+                .get_or_insert((ddl.commit_ts.ts().prev().into(), self.schema_before_highest));
+        }
+        let event = Event::Ddl(ddl);
+        if skip {
+            decoded.remarks.doubts.extend(doubts_of_skip(&mut self.interpreter, &event));
+        }
+        let event = (self.filter.filter_event)(event);
+        decoded.events.extend(if skip { event.and_then(without_effect) } else { event });
     }
 
     /// Returns the events that are decoded so far. The rest of the batch follows.
@@ -320,6 +393,18 @@ impl EventStream {
             true => self.schema_before_highest,
             false => self.interpreter.schema_version(),
         };
+        // A reader that restarted between an early DDL and its record would get the DDL again, at another place.
+        if let Some((before, schema_version)) = self.before_early_ddl {
+            if batch.is_last
+                || !self.interpreter.is_inside_ddl(batch.complete_through) && !batch.has_events_above
+            {
+                self.before_early_ddl = None;
+            } else if batch.complete_through > before {
+                (batch.complete_through, batch.schema_version, batch.has_events_above) =
+                    (before, schema_version, true);
+            }
+        }
+        batch.remarks.append(self.interpreter.take_remarks());
         if std::mem::take(&mut self.schema_grown) {
             batch.recovered_later =
                 self.interpreter.history().recovered_tables().map(|(table, _)| table).collect();
@@ -393,60 +478,5 @@ impl EventStream {
         *self.status.other_wait.lock() = wait_reason;
         pause_before_retry().await;
         Ok(())
-    }
-}
-
-/// Returns the position from which a reader needs every schema version: 1024 versions or one hour before its start. Rows may be written
-/// under versions older than the start, and a DDL job may end before its binlog commits.
-fn schema_start(start: Start) -> SchemaStart {
-    const VERSIONS_BEFORE_START: i64 = 1024;
-    const MILLIS_BEFORE_START: u64 = 60 * 60 * 1000;
-    match start {
-        Start::Version(version) => SchemaStart {
-            version: SchemaVersion((version.0 - VERSIONS_BEFORE_START).max(0)),
-            ts: CommitTs::ZERO,
-        },
-        Start::At(ts) => {
-            let physical = ts.ts().physical().saturating_sub(MILLIS_BEFORE_START);
-            SchemaStart { version: SchemaVersion(0), ts: CommitTs::from(Ts::compose(physical, 0)) }
-        }
-    }
-}
-
-/// Removes the changes from an event that the operator skips. The sink still gets the empty DDL: it then reads the destination's columns
-/// again, because somebody may have changed them by hand instead.
-fn without_effect(event: Event) -> Event {
-    tracing::warn!(commit_ts = %event.commit_ts(), "skipped as the operator ordered: its changes are not applied");
-    match event {
-        Event::Ddl(ddl) => Event::Ddl(Ddl { changes: Vec::new(), ..ddl }),
-        Event::Transaction(txn) => Event::Transaction(Transaction { changes: Vec::new(), ..txn }),
-    }
-}
-
-/// Decodes a record. With `skip`, the operator skips the record: transactions and records that cannot be decoded then have no effect. A DDL
-/// is still decoded, because later rows need its schema.
-fn interpret_record(
-    interpreter: &mut Interpreter,
-    record: &Record,
-    skip: bool,
-) -> Result<Interpreted, Error> {
-    let commit_ts = record.commit_ts;
-    let log_and_skip = |why: String| {
-        tracing::warn!(%commit_ts, why, "skipped as the operator ordered: its changes are not applied");
-        Interpreted::Skipped(SkipReason::NoEffect(why))
-    };
-    let body = match record.body() {
-        Ok(body) => body,
-        Err(error) if skip => return Ok(log_and_skip(error.to_string())),
-        Err(source) => return Err(Error::InvalidPayload { commit_ts, source }),
-    };
-    if skip && body.ddl_job_id == 0 {
-        return Ok(log_and_skip("a transaction".to_owned()));
-    }
-    match interpreter.interpret(record.start_ts, commit_ts, &body) {
-        Err(error) if skip => Ok(log_and_skip(error.to_string())),
-        interpreted => {
-            interpreted.map_err(|source| Error::InvalidRecord { commit_ts, source: Box::new(source) })
-        }
     }
 }

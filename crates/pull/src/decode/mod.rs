@@ -6,3 +6,4 @@ pub(crate) mod event_filter;
 pub(crate) mod events;
 pub(crate) mod filter_event;
 pub(crate) mod skipped_commits;
+mod skipping;

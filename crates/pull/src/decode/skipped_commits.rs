@@ -1,6 +1,7 @@
 //! The transactions and DDLs that an operator wants to skip.
 
 use std::collections::BTreeSet;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use binlog_types::CommitTs;
@@ -20,6 +21,11 @@ impl SkippedCommits {
     /// Adds a commit. Returns false if it was in the list already.
     pub fn add(&self, commit_ts: CommitTs) -> bool {
         self.0.write().insert(commit_ts)
+    }
+
+    /// The first commit above `commit_ts`.
+    pub(crate) fn next_above(&self, commit_ts: CommitTs) -> Option<CommitTs> {
+        self.0.read().range((Bound::Excluded(commit_ts), Bound::Unbounded)).next().copied()
     }
 
     /// Whether to skip the records at this commit_ts.
