@@ -64,7 +64,7 @@ pub fn init_terminal_logging(crates: &[&str], level: &str, file: &str, output: L
     install(targets, file, output, LineFormat::of(output))
 }
 
-fn parse_level(level: &str) -> anyhow::Result<LevelFilter> {
+pub(crate) fn parse_level(level: &str) -> anyhow::Result<LevelFilter> {
     Ok(match level.to_ascii_lowercase().as_str() {
         "debug" => LevelFilter::DEBUG,
         "" | "info" => LevelFilter::INFO,

@@ -151,6 +151,9 @@ impl Program {
             return Err(self.config_error(reason));
         }
         if only_check {
+            if let Some(Err(error)) = table.get("log-level").and_then(Value::as_str).map(log::parse_level) {
+                let _ = writeln!(io::stderr(), "{}: warning: it will not start with an {error}", self.name);
+            }
             return Err(EarlyExit::Print(format!("{}: the settings are valid", self.name)));
         }
         let redacted_json = serde_json::to_string(&show::without_secrets(&table)).unwrap_or_default();
@@ -373,7 +376,8 @@ impl Program {
 
 fn split_list(text: &str) -> Value {
     Value::Array(
-        text.split(',')
+        crate::names::split_outside_backticks(text, ',')
+            .into_iter()
             .map(str::trim)
             .filter(|t| !t.is_empty())
             .map(|t| Value::String(t.to_owned()))
