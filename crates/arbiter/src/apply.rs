@@ -42,7 +42,7 @@ pub(crate) struct Applier<'a> {
     saved_at: Instant,
     has_checkpoint: bool,
     /// A run that has crashed may have applied messages that this one has not reached yet.
-    in_doubt: bool,
+    unsure: bool,
     has_run_ddl: bool,
     is_mid_transaction: bool,
 }
@@ -69,7 +69,7 @@ impl<'a> Applier<'a> {
             unsaved: None,
             saved_at: Instant::now(),
             has_checkpoint: checkpoint.is_some(),
-            in_doubt: checkpoint.is_some_and(|checkpoint| !checkpoint.consistent),
+            unsure: checkpoint.is_some_and(|checkpoint| !checkpoint.consistent),
             has_run_ddl: false,
             is_mid_transaction: false,
         }
@@ -104,7 +104,7 @@ impl<'a> Applier<'a> {
         drop(batches);
         self.finish_all().await?;
         if self.has_checkpoint {
-            let consistent = !self.is_mid_transaction && !self.in_doubt;
+            let consistent = !self.is_mid_transaction && !self.unsure;
             self.save_checkpoint(consistent).await?;
             tracing::info!(checkpoint = %self.position, consistent, "saved the last checkpoint");
         }
@@ -133,7 +133,7 @@ impl<'a> Applier<'a> {
             self.is_mid_transaction = end.is_none();
         }
         self.waiting.1 = batch.end.or(self.waiting.1);
-        self.in_doubt &= !batch.has_caught_up;
+        self.unsure &= !batch.has_caught_up;
         self.submit().await
     }
 
@@ -144,8 +144,8 @@ impl<'a> Applier<'a> {
         self.unsaved = None;
         self.bookmarks.save(Bookmark { commit_ts, offset }).await.map_err(|source| self.failed(source))?;
         tracing::info!(%commit_ts, database = ddl.schema, statement = %binlog_sink::shorten_sql(&ddl.query), "applying a DDL");
-        let in_doubt = !mem::replace(&mut self.has_run_ddl, true) && self.in_doubt;
-        Box::pin(self.mapper.apply_ddl(&mut self.sink, ddl, in_doubt)).await?;
+        let unsure = !mem::replace(&mut self.has_run_ddl, true) && self.unsure;
+        Box::pin(self.mapper.apply_ddl(&mut self.sink, ddl, unsure)).await?;
         self.unique_keys.check_again();
         self.position = commit_ts;
         self.metrics.count_ddl(commit_ts);

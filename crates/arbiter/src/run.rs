@@ -64,7 +64,8 @@ async fn apply_topic(
     let sink = Sink::open(&settings.destination, options).await.map_err(Error::DestinationUnavailable)?;
     let checkpoint = sink.checkpoint().await.map_err(Error::DestinationUnavailable)?;
     let after = checkpoint.map_or(settings.initial_commit_ts, |checkpoint| checkpoint.commit_ts);
-    let mut mapper = TableMapper::open(&settings.destination, settings.sink.source_compares_bytes).await?;
+    let mapper = TableMapper::open(&settings.destination, settings.sink.source_compares_bytes).await?;
+    let mut mapper = mapper.with_doubts(sink.doubts().clone());
     mapper.read_definitions(&settings.sink, after).await?;
     let (bookmarks, bookmark) =
         BookmarkTable::open(&settings).await.map_err(Error::DestinationUnavailable)?;

@@ -155,6 +155,16 @@ pub enum Error {
         /// Number of columns in the table.
         columns: usize,
     },
+    /// The list of the tables in doubt cannot be read or saved.
+    #[error(
+        "cannot use the list of the tables in doubt in {place}: {why}. Without the list, every table counts as equal to the source"
+    )]
+    Doubts {
+        /// The file or table.
+        place: String,
+        /// What is wrong.
+        why: String,
+    },
     /// The text in the checkpoint row is not a checkpoint.
     #[error(
         "the checkpoint of cluster {cluster} is invalid: {reason}. Correct it in the checkpoint table; its text is {text}"

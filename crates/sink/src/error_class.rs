@@ -56,11 +56,13 @@ fn classify_mysql_code(code: u32, message: &str) -> ErrorClass {
         1040 | 1203 | 1226 => ErrorClass::Retry,
         // Lock wait timeout, lock table full, deadlock, tables locked, too many concurrent transactions.
         1205 | 1206 | 1213 | 1223 | 1637 => ErrorClass::Retry,
+        // MariaDB with snapshot isolation: another transaction has changed the row.
+        1020 => ErrorClass::Retry,
         // The disk or a tablespace is full. Many other errors carry the system's reason in their text.
         1021 | 1114 => ErrorClass::Retry,
         3..=29 | 1004..=1006 | 1026 | 1030 if is_about_full_disk(message) => ErrorClass::Retry,
         // The table definition changed during the statement. A cluster rolled the transaction back.
-        1412 | 1615 | 3101 => ErrorClass::Retry,
+        1412 | 1615 | 3100 | 3101 => ErrorClass::Retry,
         // TiDB's code for all errors without their own code. Most often PD or TiKV is unavailable.
         1105 => ErrorClass::Retry,
         // TiDB: timeout, schema changed, quota exceeded, region error, write conflict.
@@ -125,6 +127,7 @@ mod tests {
     fn errors_are_classified() {
         for (code, message, class) in [
             (1213, "Deadlock found", ErrorClass::Retry),
+            (1020, "Record has changed since last read", ErrorClass::Retry),
             (1105, "rpc error: code = Unavailable", ErrorClass::Retry),
             (1290, "The MySQL server is running with the --read-only option", ErrorClass::Reconnect),
             (1290, "running with the --secure-file-priv option", ErrorClass::Permanent),

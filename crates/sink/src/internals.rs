@@ -61,13 +61,14 @@ impl Jobs {
     /// Plans jobs with at most `max_rows` rows each.
     pub fn submit(&mut self, transactions: &[Transaction], max_rows: usize) -> Result<Ticket, Error> {
         let batch = Batch::new(transactions, self.earlier_progress.0, |_, _| false, Layout::new)?;
-        let writer = StatementWriter { server: &self.server, max_rows, run_comment: "" };
+        let writer =
+            StatementWriter { server: &self.server, max_rows, run_comment: "", gets_net_changes: false };
         let mut jobs = Vec::new();
         for table in &batch.keyed {
             writer.plan_table(table, &mut jobs)?;
         }
-        let in_doubt_through = binlog_types::CommitTs::ZERO;
-        let limits = Limits { max_statement_bytes: MAX_BYTES, max_packet_bytes: MAX_BYTES, in_doubt_through };
+        let unsure_through = binlog_types::CommitTs::ZERO;
+        let limits = Limits { max_statement_bytes: MAX_BYTES, max_packet_bytes: MAX_BYTES, unsure_through };
         plan_keyless(&batch.keyless, max_rows, limits, &mut jobs)?;
         Ok(Ticket(self.scheduler.add(jobs)))
     }

@@ -128,6 +128,17 @@ pub struct SinkOptions {
     pub recycle_bin: RecycleBin,
     /// The source compares texts by their bytes, whatever the collation. The sink creates tables that do the same.
     pub source_compares_bytes: bool,
+    /// Tells which tables get only some of their changes (MySQL).
+    pub change_filter: Option<Arc<dyn ChangeFilter>>,
+}
+
+/// Knows the tables of which the caller leaves out inserts, updates or deletes on purpose.
+///
+/// Such a table keeps rows that the source no longer has, and a later row may take their unique values. The sink applies
+/// its changes one by one, so that the result does not depend on the batches.
+pub trait ChangeFilter: fmt::Debug + Send + Sync {
+    /// Whether some changes of this table are left out.
+    fn leaves_out_changes(&self, database: &str, table: &str) -> bool;
 }
 
 impl Default for SinkOptions {
@@ -149,6 +160,7 @@ impl Default for SinkOptions {
             late_rows: false,
             recycle_bin: RecycleBin::Off,
             source_compares_bytes: false,
+            change_filter: None,
         }
     }
 }

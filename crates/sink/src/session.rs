@@ -92,6 +92,22 @@ impl Session {
         }
     }
 
+    /// Like [`Session::open`], but waits while the server is unavailable.
+    pub(crate) async fn open_with_retry(destination: &Destination) -> Result<Self, Error> {
+        let mut backoff = Backoff::default();
+        loop {
+            match Session::open(destination).await {
+                Err(Error::Connect { source, .. }) if backoff.wait_for_retry(&source).await => {}
+                opened => return opened,
+            }
+        }
+    }
+
+    /// Whether the destination has sequences.
+    pub fn has_sequences(&self) -> bool {
+        self.kind.has_sequences()
+    }
+
     /// Whether the destination is a SQLite file.
     pub fn is_sqlite(&self) -> bool {
         matches!(self.backend, Backend::Sqlite(_))
@@ -201,7 +217,7 @@ impl Session {
         }
     }
 
-    /// Runs a DDL. Unqualified names belong to `database`. `in_doubt`: the DDL may have run before.
+    /// Runs a DDL. Unqualified names belong to `database`. `unsure`: the DDL may have run before.
     ///
     /// # Errors
     /// If the statement fails for a reason that is not in [`StatementOutcome`], or the server is down for minutes.
@@ -209,7 +225,7 @@ impl Session {
         &mut self,
         database: Option<&str>,
         sql: &str,
-        mut in_doubt: bool,
+        mut unsure: bool,
     ) -> Result<StatementOutcome, Error> {
         let mut backoff = Backoff::default();
         loop {
@@ -235,13 +251,13 @@ impl Session {
             if code_in(&MISSING_PARTITION) {
                 return Ok(StatementOutcome::NoPartition(error.to_string()));
             }
-            if code_in(&ALREADY_DONE) || (in_doubt && code_in(&MISSING_OBJECT)) {
+            if code_in(&ALREADY_DONE) || (unsure && code_in(&MISSING_OBJECT)) {
                 return Ok(StatementOutcome::AlreadyDone(error.to_string()));
             }
             if code_in(&UNSUPPORTED_STATEMENT) {
                 return Ok(StatementOutcome::Unsupported(error.to_string()));
             }
-            in_doubt |= classify(&error) == ErrorClass::ConnectionLost;
+            unsure |= classify(&error) == ErrorClass::ConnectionLost;
             if !backoff.wait_for_retry(&error).await {
                 return Err(with_statement(sql)(error));
             }

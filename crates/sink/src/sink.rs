@@ -1,9 +1,12 @@
 //! The interface of the crate: a sink for any kind of destination.
 
-use binlog_catalog::{Ddl, Event};
+use std::collections::VecDeque;
+
+use binlog_catalog::{Ddl, Event, Remarks, SequenceValue};
 use binlog_types::{CommitTs, RecordId, TableId};
 
 use crate::ddl::dialect::DbKind;
+use crate::doubts::{Doubts, Place};
 use crate::files::{FileDestination, FileSink};
 use crate::mysql::sink::MySqlSink;
 use crate::sqlite::actor::SqliteActor;
@@ -11,10 +14,18 @@ use crate::sqlite::sink::SqliteSink;
 use crate::topic::{TopicDestination, TopicSink};
 use crate::{Checkpoint, DdlScope, Destination, Error, SinkOptions, position};
 
+/// The file beside a savepoint that has the doubts.
+const DOUBTS_FILE: &str = "doubts.json";
+
 /// Applies events to one destination.
 #[derive(Debug)]
 pub struct Sink {
     backend: Backend,
+    doubts: Doubts,
+    /// The submitted DDLs that the doubts have not followed yet, because they are not durable.
+    unfinished_ddls: VecDeque<(Ticket, Ddl)>,
+    /// The last value of each sequence that the destination has not got yet.
+    sequences: Vec<SequenceValue>,
 }
 
 #[derive(Debug)]
@@ -35,16 +46,47 @@ impl Sink {
     /// # Errors
     /// If the destination cannot be opened, or its checkpoint cannot be read.
     pub async fn open(destination: &Destination, options: SinkOptions) -> Result<Self, Error> {
+        let place = options.keep_checkpoint.then(|| {
+            Place::beside(
+                destination,
+                &options.checkpoint_schema,
+                &options.checkpoint_table,
+                options.cluster_id,
+            )
+        });
+        let doubts = Doubts::default();
         let backend = match destination {
             Destination::MySql(server) => {
-                Backend::MySql(Box::new(Box::pin(MySqlSink::open(server, options)).await?))
+                Backend::MySql(Box::new(Box::pin(MySqlSink::open(server, options, doubts.clone())).await?))
             }
             Destination::Sqlite(path) => {
                 let sink = Box::pin(SqliteSink::open(path, options)).await?;
                 Backend::Sqlite(Box::new(SqliteActor::spawn(sink)))
             }
         };
-        Ok(Sink { backend })
+        Sink::new(backend, doubts, place).await
+    }
+
+    /// Reads the doubts last. Until the backend has taken over, an earlier sink may change them.
+    async fn new(backend: Backend, doubts: Doubts, place: Option<Place>) -> Result<Self, Error> {
+        if let Some(place) = place {
+            doubts.open(place).await?;
+        }
+        Ok(Sink { backend, doubts, unfinished_ddls: VecDeque::new(), sequences: Vec::new() })
+    }
+
+    /// The tables of the destination that may differ from the source. The sink saves them with each checkpoint.
+    pub fn doubts(&self) -> &Doubts {
+        &self.doubts
+    }
+
+    /// Takes what records have said besides their events. Call this before a checkpoint passes these records.
+    pub fn add_remarks(&mut self, remarks: Remarks) {
+        remarks.doubts.into_iter().for_each(|doubt| self.doubts.add(doubt));
+        for new in remarks.sequences {
+            self.sequences.retain(|old| old.sequence.table.id != new.sequence.table.id);
+            self.sequences.push(new);
+        }
     }
 
     /// Opens a sink that writes binlog files. Its events are durable only after [`Sink::save_checkpoint`].
@@ -52,7 +94,13 @@ impl Sink {
     /// # Errors
     /// If the directory cannot be written, or the savepoint cannot be read.
     pub async fn open_files(destination: FileDestination) -> Result<Self, Error> {
-        Ok(Sink { backend: Backend::Files(Box::new(FileSink::open(destination).await?)) })
+        let place = Place::File(destination.savepoint.with_file_name(DOUBTS_FILE));
+        Sink::new(
+            Backend::Files(Box::new(FileSink::open(destination).await?)),
+            Doubts::default(),
+            Some(place),
+        )
+        .await
     }
 
     /// Opens a sink that writes to Kafka. Of the options, it uses only those for the checkpoint.
@@ -60,8 +108,9 @@ impl Sink {
     /// # Errors
     /// If the topic cannot be reached, or the checkpoint cannot be read.
     pub async fn open_topic(destination: TopicDestination, options: &SinkOptions) -> Result<Self, Error> {
+        let place = Place::File(destination.savepoint.with_file_name(DOUBTS_FILE));
         let sink = Box::pin(TopicSink::open(destination, options)).await?;
-        Ok(Sink { backend: Backend::Topic(Box::new(sink)) })
+        Sink::new(Backend::Topic(Box::new(sink)), Doubts::default(), Some(place)).await
     }
 
     /// Returns the last saved checkpoint. `None`: nothing was saved yet, or the sink keeps no checkpoint.
@@ -174,13 +223,17 @@ impl Sink {
         events: Vec<Event>,
         complete_through: CommitTs,
     ) -> Result<Ticket, Error> {
-        match &mut self.backend {
+        let as_ddl = |event: &Event| if let Event::Ddl(ddl) = event { Some(ddl.clone()) } else { None };
+        let ddls: Vec<Ddl> = events.iter().filter_map(as_ddl).collect();
+        let ticket = match &mut self.backend {
             Backend::MySql(sink) => sink.submit(events).await,
             Backend::Sqlite(sink) => sink.submit(events).await,
             Backend::Files(sink) => sink.submit(events).await,
             Backend::Topic(sink) => sink.submit(events, complete_through).await,
         }
-        .map(Ticket)
+        .map(Ticket)?;
+        self.unfinished_ddls.extend(ddls.into_iter().map(|ddl| (ticket, ddl)));
+        Ok(ticket)
     }
 
     /// Whether the sink holds events back. Only a call of [`Sink::submit_through`] releases them, even one without events.
@@ -193,13 +246,17 @@ impl Sink {
     /// # Errors
     /// If a statement fails. The sink then applies nothing more.
     pub async fn wait_for_progress(&mut self) -> Result<Ticket, Error> {
-        match &mut self.backend {
+        let done = match &mut self.backend {
             Backend::MySql(sink) => sink.wait_for_progress().await,
             Backend::Sqlite(sink) => sink.wait_for_progress().await,
             Backend::Files(sink) => Ok(sink.last_ticket),
             Backend::Topic(sink) => sink.wait_for_progress().await,
         }
-        .map(Ticket)
+        .map(Ticket)?;
+        while let Some((_, ddl)) = self.unfinished_ddls.pop_front_if(|(ticket, _)| *ticket <= done) {
+            self.doubts.follow(&ddl);
+        }
+        Ok(done)
     }
 
     /// Applies events in order, and waits until they are durable.
@@ -221,6 +278,14 @@ impl Sink {
     /// # Errors
     /// If the destination cannot be written.
     pub async fn save_checkpoint(&mut self, checkpoint: Checkpoint) -> Result<(), Error> {
+        self.doubts.save().await?;
+        for value in
+            self.sequences.extract_if(.., |value| value.commit_ts <= checkpoint.commit_ts).collect::<Vec<_>>()
+        {
+            if let Backend::MySql(sink) = &mut self.backend {
+                Box::pin(sink.raise_sequence(&value)).await?;
+            }
+        }
         match &mut self.backend {
             Backend::MySql(sink) => Box::pin(sink.save_checkpoint(checkpoint)).await,
             Backend::Sqlite(sink) => sink.save_checkpoint(checkpoint).await,

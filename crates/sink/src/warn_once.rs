@@ -6,6 +6,7 @@ use std::collections::HashSet;
 #[derive(Debug, Default)]
 pub(crate) struct WarnOnce {
     logged: HashSet<String>,
+    omissions: Vec<String>,
 }
 
 impl WarnOnce {
@@ -14,6 +15,19 @@ impl WarnOnce {
         if self.logged.insert(text.clone()) {
             tracing::warn!("{text}");
         }
+    }
+
+    /// Reports that the destination lacks an object.
+    pub(crate) fn report_omission(&mut self, text: String) {
+        if !self.logged.contains(&text) {
+            self.omissions.push(text.clone());
+        }
+        self.report(text);
+    }
+
+    /// Returns the omissions since the last call.
+    pub(crate) fn take_omissions(&mut self) -> impl Iterator<Item = String> {
+        self.omissions.drain(..)
     }
 
     /// Returns the logged warnings, in any order.

@@ -45,17 +45,7 @@ impl FileCheckpoint {
             checkpoint.commit_ts.as_i64(),
             checkpoint.schema_version
         ));
-        let mut temporary = self.path.clone().into_os_string();
-        temporary.push(".tmp");
-        let directory = self.path.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
-        let replace_file = || -> std::io::Result<()> {
-            let mut file = File::create(&temporary)?;
-            file.write_all(text.as_bytes())?;
-            file.sync_all()?;
-            fs::rename(&temporary, &self.path)?;
-            File::open(directory)?.sync_all()
-        };
-        replace_file().map_err(|error| self.io_error(error))
+        replace_file(&self.path, text.as_bytes()).map_err(|error| self.io_error(error))
     }
 
     fn parse(&self, text: &str) -> Result<Option<Checkpoint>, Error> {
@@ -104,6 +94,16 @@ impl FileCheckpoint {
     fn io_error(&self, source: std::io::Error) -> Error {
         Error::SavepointIo { path: self.path.clone(), source }
     }
+}
+
+/// Gives a file its new content durably. After a crash, it has the old or the new one.
+pub(crate) fn replace_file(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
+    let temporary = path.with_added_extension("tmp");
+    let mut file = File::create(&temporary)?;
+    file.write_all(bytes)?;
+    file.sync_all()?;
+    fs::rename(&temporary, path)?;
+    File::open(path.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new(".")))?.sync_all()
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use binlog_catalog::{Ddl, TimeKind};
 use super::dialect::{DbKind, Dialect};
 use super::expression::with_explicit_collation;
 use super::innodb_limits::Adjustments;
+use super::zoned_columns::plain_warning;
 use crate::sql::literal;
 use crate::sql::names::backtick;
 use crate::warn_once::WarnOnce;
@@ -33,7 +34,10 @@ pub(super) fn column_definition(
     let mut out = backtick(&column.name);
     out.push(' ');
     out.push_str(&type_text(dialect, column, label, fit, warnings));
-    if column.is_generated() {
+    if fit.becomes_plain {
+        warnings.report_omission(plain_warning(label, column));
+        out.push_str(if column.ty.is_not_null() { " NOT NULL" } else { " NULL" });
+    } else if column.is_generated() {
         let kind = if column.generated_stored { "STORED" } else { "VIRTUAL" };
         let text = &column.generated_expr;
         let text = if fit.needs_explicit_collation {
@@ -127,7 +131,10 @@ fn default_text(
     if is_expression {
         let lower = text.to_ascii_lowercase();
         if lower.contains("nextval") || lower.contains("next value") {
-            warnings.report(format!(
+            if dialect.is_tidb() {
+                return format!(" DEFAULT {text}");
+            }
+            warnings.report_omission(format!(
                 "{label}: column `{}` does not get its default, the next value of a sequence",
                 column.name
             ));
@@ -237,8 +244,18 @@ fn type_text(
             ));
             text.to_owned()
         }
-        tp::VARCHAR | tp::VAR_STRING if is_binary => format!("VARBINARY({})", ty.flen.max(0)),
-        tp::VARCHAR | tp::VAR_STRING => format!("VARCHAR({})", ty.flen.max(0)),
+        tp::VARCHAR | tp::VAR_STRING => {
+            let length = fit.widened_length.map_or(ty.flen.max(0), |length| length as i64);
+            if length != ty.flen.max(0) {
+                warnings.report(format!("{label}: short VARCHAR columns become longer, so that InnoDB can store them outside of the row"));
+            }
+            format!("{}({length})", if is_binary { "VARBINARY" } else { "VARCHAR" })
+        }
+        tp::VECTOR_FLOAT32 if dialect.is_tidb() => with_length("VECTOR"),
+        tp::VECTOR_FLOAT32 => {
+            warnings.report(format!("{label}: the VECTOR column `{}` becomes LONGTEXT", column.name));
+            return "LONGTEXT".to_owned();
+        }
         tp::STRING if is_binary => format!("BINARY({})", ty.flen.max(0)),
         tp::STRING => format!("CHAR({})", ty.flen.max(0)),
         tp::TINY_BLOB => if is_binary { "TINYBLOB" } else { "TINYTEXT" }.to_owned(),

@@ -1,6 +1,6 @@
 //! Writes the changes of a table's columns as clauses of ALTER TABLE, in the MySQL dialect.
 
-use binlog_catalog::{Column, Ddl, Table, flag, tp};
+use binlog_catalog::{Column, ColumnType, Ddl, Table, flag, tp};
 
 use super::column::{DefaultFor, column_definition, ddl_time};
 use super::conversion::{Conversion, ConversionStep, conversion};
@@ -9,6 +9,7 @@ use super::innodb_limits::Adjustments;
 use super::statement::PlannedSql;
 use super::supported_parts::visible_columns;
 use super::table_diff::TableDiff;
+use super::zone_shift::Shift;
 use crate::sql::names::{backtick, mysql_table};
 use crate::warn_once::WarnOnce;
 
@@ -85,6 +86,21 @@ impl ColumnChanges<'_, '_> {
         let not_generated = |c: &&Column| !c.is_generated() && !column.is_generated();
         let old = old.filter(|_| !self.converted.contains(&column.id));
         self.converted.push(column.id);
+        if let Some(old) = old.filter(not_generated)
+            && self.convert_in_zone(present_name, old, column)
+        {
+            // What is left is a change from DATETIME, which needs no zone.
+            let datetime = as_datetime(if column.ty.tp == tp::TIMESTAMP { column } else { old });
+            let Conversion { before, after } = conversion(self.dialect.kind, &datetime.ty, &column.ty);
+            before
+                .into_iter()
+                .for_each(|step| _ = self.add_conversion_step(step, present_name, Some(old), false));
+            self.clauses.push(sql.into());
+            after
+                .into_iter()
+                .for_each(|step| _ = self.add_conversion_step(step, &column.name, Some(old), false));
+            return;
+        }
         let Conversion { before, after } = old
             .filter(not_generated)
             .map_or_else(Conversion::default, |old| conversion(self.dialect.kind, &old.ty, &column.ty));
@@ -103,6 +119,44 @@ impl ColumnChanges<'_, '_> {
         for step in after {
             self.add_conversion_step(step, &column.name, old, is_timestamp);
         }
+    }
+
+    /// If a column becomes a TIMESTAMP or ceases to be one, in a zone whose offset changes: makes it a DATETIME with the
+    /// times that the new type must show in UTC. Returns whether it has done that.
+    fn convert_in_zone(&mut self, name: &str, old: &Column, new: &Column) -> bool {
+        const SHIFTED: &str = "`_binlog_shifted`";
+        let zone =
+            self.ddl.zone.as_ref().filter(|zone| !self.dialect.is_tidb() && !zone.transitions().is_empty());
+        let (zone, shift, datetime) = match (zone, old.ty.tp == tp::TIMESTAMP, new.ty.tp == tp::TIMESTAMP) {
+            (Some(zone), true, false) => (zone, Shift::ToLocal, as_datetime(old)),
+            (Some(zone), false, true) => (zone, Shift::ToUtc, as_datetime(new)),
+            _ => return false,
+        };
+        let null = if old.ty.is_not_null() { "NOT NULL" } else { "NULL" };
+        let (name, order) = (backtick(name), if shift.is_forward(zone) { "DESC" } else { "ASC" });
+        self.clauses.push(format!("MODIFY COLUMN {name} DATETIME({}) {null}", datetime.ty.fsp()).into());
+        // Through a second column, each statement can be repeated. The order keeps unique times apart.
+        self.clauses.push(format!("ADD COLUMN {SHIFTED} DATETIME(6) NULL").into());
+        self.update_rows(SHIFTED, &shift.expression(zone, &name), &format!("MONTH({name}) > 0"));
+        self.update_rows(&name, SHIFTED, &format!("{SHIFTED} IS NOT NULL ORDER BY {name} {order}"));
+        self.clauses.push(format!("DROP COLUMN {SHIFTED}").into());
+        true
+    }
+
+    fn update_rows(&mut self, name: &str, value: &str, condition: &str) {
+        let mut sql = format!("UPDATE {} SET {name} = {value}", mysql_table(self.schema, &self.before.name));
+        // Assign ON UPDATE columns to themselves, or the server would set them to the current time.
+        for (_, column) in &self.diff.kept {
+            let other = backtick(&column.name);
+            if column.ty.flag & flag::ON_UPDATE_NOW != 0
+                && self.before.column(&column.name).is_some()
+                && other != name
+            {
+                sql.push_str(&format!(", {other} = {other}"));
+            }
+        }
+        sql.push_str(&format!(" WHERE {condition}"));
+        self.clauses.push(PlannedSql { changes_rows: true, ..PlannedSql::from(sql) });
     }
 
     /// Writes the clause for one step of a conversion. Returns whether the column is a TIMESTAMP after it.
@@ -124,18 +178,7 @@ impl ColumnChanges<'_, '_> {
                 is_timestamp
             }
             ConversionStep::Rows { value, condition } => {
-                let table = mysql_table(self.schema, &self.before.name);
-                let mut sql = format!("UPDATE {table} SET {name} = {}", value.replace("{}", &name));
-                // Assign ON UPDATE columns to themselves, or the server would set them to the current time.
-                for (_, column) in &self.diff.kept {
-                    if column.ty.flag & flag::ON_UPDATE_NOW != 0 && self.before.column(&column.name).is_some()
-                    {
-                        let name = backtick(&column.name);
-                        sql.push_str(&format!(", {name} = {name}"));
-                    }
-                }
-                sql.push_str(&format!(" WHERE {}", condition.replace("{}", &name)));
-                self.clauses.push(PlannedSql { changes_rows: true, ..PlannedSql::from(sql) });
+                self.update_rows(&name, &value.replace("{}", &name), &condition.replace("{}", &name));
                 was_timestamp
             }
         }
@@ -177,4 +220,9 @@ impl ColumnChanges<'_, '_> {
         let fit = Adjustments::new(self.dialect, self.after, column);
         column_definition(self.dialect, column, self.label, fit, default, self.warnings)
     }
+}
+
+/// The TIMESTAMP column with the type DATETIME.
+fn as_datetime(column: &Column) -> Column {
+    Column { ty: ColumnType { tp: tp::DATETIME, ..column.ty.clone() }, ..column.clone() }
 }

@@ -29,6 +29,10 @@ impl DbKind {
         }
     }
 
+    pub(crate) fn has_sequences(self) -> bool {
+        matches!(self, DbKind::TiDb | DbKind::MariaDb)
+    }
+
     /// Whether JSON is a native type, rather than being stored as TEXT.
     pub(crate) fn has_json_type(self) -> bool {
         matches!(self, DbKind::MySql | DbKind::TiDb)
@@ -48,11 +52,20 @@ pub(crate) struct Dialect {
     pub(crate) needs_hidden_keys: bool,
     /// See [`crate::SinkOptions::source_compares_bytes`].
     pub(crate) compares_bytes: bool,
+    /// See [`super::zoned_columns`]. Only a writer that gives these columns their values sets this.
+    pub(crate) has_plain_zoned_columns: bool,
 }
 
 impl Dialect {
     pub(crate) fn new(kind: DbKind, collations: HashSet<String>) -> Self {
-        Dialect { kind, collations, source_zone: None, needs_hidden_keys: false, compares_bytes: false }
+        Dialect {
+            kind,
+            collations,
+            source_zone: None,
+            needs_hidden_keys: false,
+            compares_bytes: false,
+            has_plain_zoned_columns: false,
+        }
     }
 
     pub(crate) fn sqlite() -> Self {

@@ -9,6 +9,7 @@ use super::dialect::{DbKind, Dialect};
 use super::expression::has_collated_column;
 use super::hidden_key;
 use super::supported_parts::{is_over_columns, visible_columns};
+use super::zoned_columns::is_zoned;
 
 /// Maximum length of the values in an index entry, in bytes.
 const MAX_KEY_BYTES: u64 = 3072;
@@ -16,6 +17,13 @@ const MAX_KEY_BYTES: u64 = 3072;
 const MAX_ROW_BYTES: u64 = 65_535;
 /// If a row would be too long, only columns longer than this many bytes become TEXT or BLOB.
 const MIN_CHANGED_BYTES: u64 = 768;
+
+/// InnoDB never moves a value out of its page if the column cannot be longer than this. It keeps up to
+/// [`MOVED_VALUE_BYTES`] of other values: <https://dev.mysql.com/doc/refman/8.4/en/innodb-row-format.html#innodb-row-format-dynamic>.
+const MAX_INLINE_BYTES: u64 = 255;
+const MOVED_VALUE_BYTES: u64 = 42;
+/// The room for the values of a row in a page of 16 KiB.
+const MAX_PAGE_BYTES: u64 = 8000;
 
 /// How a column differs from the source.
 #[derive(Clone, Copy, Debug, Default)]
@@ -28,17 +36,27 @@ pub(super) struct Adjustments {
     pub(super) becomes_text: bool,
     /// The string literals in this generated column's expression need a COLLATE clause.
     pub(super) needs_explicit_collation: bool,
+    /// The length that a short VARCHAR gets, because the row would not fit into a page.
+    pub(super) widened_length: Option<u64>,
+    /// See [`super::zoned_columns`].
+    pub(super) becomes_plain: bool,
 }
 
 impl Adjustments {
     pub(super) fn new(dialect: &Dialect, table: &Table, column: &Column) -> Self {
+        let becomes_plain = dialect.has_plain_zoned_columns && is_zoned(table, column);
         if dialect.is_tidb() {
-            return Adjustments::default();
+            return Adjustments { becomes_plain, ..Adjustments::default() };
         }
+        let widened = widened_columns(dialect, table);
         Adjustments {
+            becomes_plain,
+            widened_length: widened
+                .contains(&column.id)
+                .then(|| MAX_INLINE_BYTES / max_character_bytes(dialect, table, column) + 1),
             auto_increment_obstacle: auto_increment_obstacle(dialect, table, column),
             keeps_charset: column.ty.is_text() && keeps_charset(table, column),
-            becomes_text: becomes_text(dialect, table, column),
+            becomes_text: becomes_text(dialect, table, column, &widened),
             needs_explicit_collation: column.is_generated() && !has_collated_column(table, column),
         }
     }
@@ -148,11 +166,36 @@ struct KeyPart {
     bytes: u64,
 }
 
+/// Returns the ids of the short VARCHARs that must become long ones, so that every row fits into a page. Takes the newest
+/// columns, and none that is in an index.
+fn widened_columns(dialect: &Dialect, table: &Table) -> Vec<i64> {
+    let is_indexed =
+        |c: &Column| table.indexes.iter().any(|i| i.columns.iter().any(|part| part.offset == c.offset));
+    let bytes = |c: &Column| match value_length(c, None) * max_character_bytes(dialect, table, c) {
+        _ if c.ty.tp == tp::JSON => MOVED_VALUE_BYTES,
+        bytes if bytes > MAX_INLINE_BYTES => MOVED_VALUE_BYTES,
+        bytes => bytes + 1,
+    };
+    let mut total: u64 = visible_columns(table).map(bytes).sum();
+    let mut short: Vec<&Column> = visible_columns(table).filter(|_| total > MAX_PAGE_BYTES).collect();
+    short.retain(|c| {
+        matches!(c.ty.tp, tp::VARCHAR | tp::VAR_STRING) && bytes(c) > MOVED_VALUE_BYTES && !is_indexed(c)
+    });
+    short.sort_by_key(|c| std::cmp::Reverse(c.id));
+    let is_needed = |c: &&Column| {
+        let is_too_long = total > MAX_PAGE_BYTES;
+        total -= bytes(c) - MOVED_VALUE_BYTES;
+        is_too_long
+    };
+    short.into_iter().take_while(is_needed).map(|c| c.id).collect()
+}
+
 /// Whether the column must become a TEXT or BLOB, so that the row is short enough. The newest columns are changed
 /// first, so that adding a column never changes an old one.
-fn becomes_text(dialect: &Dialect, table: &Table, column: &Column) -> bool {
+fn becomes_text(dialect: &Dialect, table: &Table, column: &Column, widened: &[i64]) -> bool {
     let bytes = |c: &Column| match c.ty.tp {
         tp::TINY_BLOB | tp::BLOB | tp::MEDIUM_BLOB | tp::LONG_BLOB | tp::JSON => 12,
+        _ if widened.contains(&c.id) => MAX_INLINE_BYTES + 6,
         _ => value_length(c, None) * max_character_bytes(dialect, table, c) + 2,
     };
     let can_change = |c: &Column| {

@@ -18,6 +18,7 @@ mod planner;
 pub(crate) mod recycle_bin;
 mod rename;
 pub(crate) mod scope;
+mod sql_modes;
 mod sqlite;
 mod sqlite_copy;
 mod statement;
@@ -27,8 +28,11 @@ mod table_diff;
 #[cfg(test)]
 mod tests;
 mod unsupported_features;
+mod zone_shift;
+pub(crate) mod zoned_columns;
 
 pub(crate) use planner::plan;
+pub(crate) use sql_modes::defined_columns;
 pub(crate) use sqlite::{is_wide_number, row_id};
 pub(crate) use sqlite_copy::{TableCopy, ValueSource};
 pub(crate) use statement::DdlStatement;

@@ -3,9 +3,9 @@
 //!
 //! Supports these kinds of partitions:
 //!
-//! - RANGE and LIST over a column, or over an expression that the destination can evaluate, too
+//! - RANGE and LIST over columns, or over an expression that the destination can evaluate, too
 //! - HASH
-//! - KEY over integers and times. TiDB hashes other types in a form that SQL cannot compute.
+//! - KEY over integers, decimals and times. TiDB hashes other types in a form that SQL cannot compute.
 
 use binlog_catalog::sql::{Token, tokens};
 use binlog_catalog::{Column, Table, TableRef, tp};
@@ -72,13 +72,8 @@ struct ListValues {
 impl ListValues {
     fn of(definitions: &[PartitionDefinition]) -> Option<Self> {
         let mut listed = ListValues::default();
-        for values in definitions
-            .iter()
-            .map(|d| d.in_values.as_ref())
-            .collect::<Option<Vec<_>>>()?
-            .into_iter()
-            .flatten()
-        {
+        // A TiDB before 7.3 takes `DEFAULT` for a partition without values.
+        for values in definitions.iter().flat_map(|d| d.in_values.iter().flatten()) {
             match values.as_slice() {
                 [value] if value.eq_ignore_ascii_case("NULL") => listed.has_null = true,
                 [value] if value.eq_ignore_ascii_case("DEFAULT") => listed.has_default = true,
@@ -122,6 +117,11 @@ impl PartitionInfo {
             KEY => return self.key_condition(table, index, sqlite),
             _ => {}
         }
+        if let columns @ [_, _, ..] = self.columns.as_deref().unwrap_or_default() {
+            let quote = if sqlite { double_quote } else { backtick };
+            return self
+                .tuple_condition(&columns.iter().map(|c| quote(&c.original)).collect::<Vec<_>>(), index);
+        }
         let expression = self.partition_expression(sqlite)?;
         let definition = self.definitions().get(index)?;
         match self.kind {
@@ -163,10 +163,47 @@ impl PartitionInfo {
                 if listed.has_null || (listed.has_default && !all_listed.has_null) {
                     conditions.push(format!("{expression} IS NULL"));
                 }
-                (!conditions.is_empty()).then(|| format!("({})", conditions.join(" OR ")))
+                Some(if conditions.is_empty() {
+                    "(1 = 0)".to_owned()
+                } else {
+                    format!("({})", conditions.join(" OR "))
+                })
             }
             _ => None,
         }
+    }
+
+    /// The condition for RANGE COLUMNS and LIST COLUMNS over several columns.
+    fn tuple_condition(&self, columns: &[String], index: usize) -> Option<String> {
+        let definition = self.definitions().get(index)?;
+        if self.kind == RANGE {
+            let upper = is_below(columns, definition.less_than.as_deref()?);
+            return Some(match index.checked_sub(1).and_then(|previous| self.definitions().get(previous)) {
+                Some(previous) => {
+                    format!("({upper} AND NOT {})", is_below(columns, previous.less_than.as_deref()?))
+                }
+                None => upper,
+            });
+        }
+        let is_default =
+            |values: &&Vec<String>| matches!(&values[..], [value] if value.eq_ignore_ascii_case("DEFAULT"));
+        let is_listed = |definitions: &[PartitionDefinition]| {
+            let tuples =
+                definitions.iter().flat_map(|d| d.in_values.iter().flatten()).filter(|v| !is_default(v));
+            let tuples = tuples.map(|values| {
+                let parts = columns.iter().zip(values).map(|(column, value)| {
+                    match value.eq_ignore_ascii_case("NULL") {
+                        true => format!("{column} IS NULL"),
+                        false => format!("{column} IS NOT NULL AND {column} = {value}"),
+                    }
+                });
+                parts.collect::<Vec<_>>().join(" AND ")
+            });
+            format!("({})", tuples.chain(["1 = 0".to_owned()]).collect::<Vec<_>>().join(" OR "))
+        };
+        let own = is_listed(std::slice::from_ref(definition));
+        let has_default = definition.in_values.iter().flatten().any(|values| is_default(&values));
+        Some(if has_default { format!("({own} OR NOT {})", is_listed(self.definitions())) } else { own })
     }
 
     /// A row belongs to HASH partition `abs(value % count)`, where `value` is signed. NULL goes to partition 0.
@@ -200,7 +237,7 @@ impl PartitionInfo {
             let shown = match column.ty.tp {
                 tp::DATE | tp::DATETIME | tp::DURATION => name,
                 // Adding 0 removes the zeros of ZEROFILL.
-                _ if column.ty.is_integer() => format!("{name} + 0"),
+                _ if column.ty.is_integer() || column.ty.tp == tp::NEW_DECIMAL => format!("{name} + 0"),
                 _ => return None,
             };
             Some(format!("COALESCE(CAST({shown} AS CHAR), CHAR(0))"))
@@ -208,6 +245,16 @@ impl PartitionInfo {
         let texts: Vec<String> = columns.into_iter().map(text).collect::<Option<_>>()?;
         Some(format!("(MOD(CRC32(CONCAT({})), {count}) = {index})", texts.join(", ")))
     }
+}
+
+/// Writes the condition that the columns sort before the bounds. NULL sorts first. The condition is never NULL itself.
+fn is_below(columns: &[String], bounds: &[String]) -> String {
+    columns.iter().zip(bounds).rev().fold("(1 = 0)".to_owned(), |rest, (column, bound)| {
+        match bound.eq_ignore_ascii_case(MAXVALUE) {
+            true => "(1 = 1)".to_owned(),
+            false => format!("({column} IS NULL OR {column} < {bound} OR {column} = {bound} AND {rest})"),
+        }
+    })
 }
 
 /// Writes statements that delete the rows of dropped and truncated partitions. These are the partitions of `before`

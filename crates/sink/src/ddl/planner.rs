@@ -6,13 +6,14 @@
 
 use std::sync::Arc;
 
-use binlog_catalog::{Ddl, SchemaChange, TableKind, TableRef};
+use binlog_catalog::meta::job_type;
+use binlog_catalog::{Column, Ddl, SchemaChange, TableKind, TableRef};
 
 use super::dialect::{DbKind, Dialect};
 use super::recycle_bin::{self, BinContents};
 use super::rename::{self, Rename};
 use super::statement::{DdlStatement, PlannedSql};
-use super::{alter, create, partition, sqlite, unsupported_features};
+use super::{alter, create, defined_columns, partition, sqlite, unsupported_features};
 use crate::sql::names::{TableName, backtick, sqlite_table_name};
 use crate::warn_once::WarnOnce;
 use crate::{Error, ErrorLocation};
@@ -27,7 +28,11 @@ pub(crate) fn plan(
 ) -> Result<Vec<DdlStatement>, Error> {
     let mut planner = Planner { dialect, ddl, bin, may_have_run, warnings, statements: Vec::new() };
     // An early index drop does not come from the source, so it has no original text.
-    if dialect.kind == DbKind::TiDb && !ddl.early_index_drop && needs_original_text(&ddl.changes) {
+    if dialect.kind == DbKind::TiDb
+        && !ddl.early_index_drop
+        && needs_original_text(&ddl.changes)
+        && !adds_current_time(ddl)
+    {
         planner.plan_original_text();
         return Ok(planner.statements);
     }
@@ -48,6 +53,19 @@ pub(crate) fn plan(
 fn needs_original_text(changes: &[SchemaChange]) -> bool {
     let recovers = changes.iter().any(|change| matches!(change, SchemaChange::RecoverTable(_)));
     recovers || !changes.is_empty() && changes.iter().all(is_incomplete)
+}
+
+/// Whether the DDL gives existing rows the current time. Only the definition tells which time that was in the source.
+fn adds_current_time(ddl: &Ddl) -> bool {
+    ddl.changes.iter().any(|change| {
+        let SchemaChange::AlterTable { before, .. } = change else { return false };
+        let is_new = |column: &Column| before.table.column(&column.name).is_none();
+        let is_now = |column: &Column| {
+            column.default.as_deref().is_some_and(|text| column.time_default(text).is_some())
+        };
+        matches!(ddl.job_type, job_type::ADD_COLUMN | job_type::ADD_COLUMNS | job_type::MULTI_SCHEMA_CHANGE)
+            && defined_columns(change).into_iter().any(|column| is_new(column) && is_now(column))
+    })
 }
 
 fn is_incomplete(change: &SchemaChange) -> bool {
@@ -71,7 +89,7 @@ pub(super) struct Planner<'a> {
     pub(super) ddl: &'a Ddl,
     bin: &'a BinContents,
     may_have_run: bool,
-    warnings: &'a mut WarnOnce,
+    pub(super) warnings: &'a mut WarnOnce,
     pub(super) statements: Vec<DdlStatement>,
 }
 
@@ -88,6 +106,7 @@ impl Planner<'_> {
             skip_if_refused: false,
             required_table: None,
             time_zone: None,
+            sql_modes: Vec::new(),
             sqlite_copy: None,
             primary_key: None,
         }
@@ -169,7 +188,7 @@ impl Planner<'_> {
                     return Err(self.unsupported(
                         table,
                         "recovering a dropped or truncated table whose rows are neither in the binlogs nor in the recycle bin",
-                        "Copy the table from the source, then skip this DDL. Set recycle-bin to keep dropped tables for a while",
+                        "Copy the table from the source, then skip this DDL (binlogctl skip, or ignore-txn-commit-ts). Set recycle-bin to keep dropped tables for a while",
                     ));
                 }
             },
@@ -236,7 +255,7 @@ impl Planner<'_> {
             let (schema, name, destination) = (&table.schema, &table.table.name, self.dialect.name());
             let warning =
                 format!("{object} `{schema}`.`{name}` is not created: {destination} does not support it");
-            return self.warnings.report(warning);
+            return self.warnings.report_omission(warning);
         }
         let default_schema = Some(self.ddl.schema.clone()).filter(|s| !s.is_empty());
         let statement = self.new_statement(&table.schema, &table.table.name, self.ddl.query.clone());
@@ -284,9 +303,7 @@ impl Planner<'_> {
         let verb = match (table.table.kind, self.is_sqlite()) {
             (TableKind::Table, _) => "DROP TABLE IF EXISTS",
             (TableKind::View, false) => "DROP VIEW IF EXISTS",
-            (TableKind::Sequence, _) if matches!(self.dialect.kind, DbKind::TiDb | DbKind::MariaDb) => {
-                "DROP SEQUENCE IF EXISTS"
-            }
+            (TableKind::Sequence, _) if self.dialect.kind.has_sequences() => "DROP SEQUENCE IF EXISTS",
             (TableKind::View, true) | (TableKind::Sequence, _) => return,
         };
         let sql = format!("{verb} {}", TableName::of(table).quoted(self.is_sqlite()));
@@ -296,7 +313,7 @@ impl Planner<'_> {
     fn rename_tables(&mut self, renames: Vec<(&TableRef, &TableRef)>) {
         for rename in rename::order_renames(&renames) {
             let (kind, destination) = (rename.table.kind, self.dialect.kind);
-            if (kind == TableKind::Sequence && !matches!(destination, DbKind::TiDb | DbKind::MariaDb))
+            if (kind == TableKind::Sequence && !destination.has_sequences())
                 || (kind == TableKind::View && self.is_sqlite())
             {
                 continue;

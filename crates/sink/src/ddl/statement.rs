@@ -19,6 +19,8 @@ pub(crate) struct DdlStatement {
     pub(crate) required_table: Option<String>,
     /// Time zone that the session needs for this statement. `None`: UTC.
     pub(crate) time_zone: Option<Zone>,
+    /// Further SQL modes that the session needs for this statement.
+    pub(crate) sql_modes: Vec<&'static str>,
     /// Copy these rows instead of running `sql`. Only for SQLite.
     pub(crate) sqlite_copy: Option<Box<TableCopy>>,
     /// The primary key that the statement adds.

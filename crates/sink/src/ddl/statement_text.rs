@@ -1,20 +1,24 @@
 //! Replays a DDL in a TiDB destination from its original text, which may use partitions and other TiDB features.
 //!
-//! The sink changes the text in four cases:
+//! The sink changes the text in five cases:
 //!
 //! - It removes DROP INDEX clauses for indexes that the sink dropped early (see `dropped_indexes.rs`). Otherwise, the
 //!   whole statement would fail.
 //! - It turns TTL off, because the binlogs contain the rows that TTL deletes in the source.
 //! - It recovers a table by its name, and not by a job ID, because the destination has other job IDs.
+//! - It makes [zoned columns](super::zoned_columns) plain ones.
 //! - It splits a batch of CREATE TABLE statements, because a table filter may exclude some of them.
 
 use binlog_catalog::sql::{Token, TokenKind, tokens};
 use binlog_catalog::{Column, Ddl, SchemaChange, TableRef, tp};
 use binlog_types::Zone;
 
+use super::create::describe_table;
 use super::dropped_indexes::without_missing_index_drops;
 use super::planner::Planner;
+use super::sql_modes;
 use super::statement::DdlStatement;
+use super::zoned_columns::{as_plain_columns, is_zoned, plain_warning};
 use crate::sql::names::mysql_table;
 
 /// TiDB's job type for a batch of CREATE TABLE statements. The backup tool BR restores tables like this.
@@ -32,10 +36,19 @@ impl Planner<'_> {
             let creates_database = ddl.changes.iter().any(|c| matches!(c, SchemaChange::CreateDatabase(_)));
             let has_schema = !ddl.schema.is_empty() && !creates_database;
             let default_schema = has_schema.then(|| ddl.schema.clone());
-            let Some(text) = adapted_text(ddl) else { return };
+            let Some(mut text) = adapted_text(ddl) else { return };
+            if let [SchemaChange::CreateTable(table)] = ddl.changes.as_slice() {
+                text = self.with_plain_zoned_columns(&text, table);
+            }
             let statement = self.new_statement(&ddl.schema.as_str().into(), "", text);
             let skip_if_refused = ddl.job_type == SET_TIFLASH_REPLICA;
-            let statement = DdlStatement { default_schema, time_zone, skip_if_refused, ..statement };
+            let statement = DdlStatement {
+                default_schema,
+                time_zone,
+                sql_modes: sql_modes::of(ddl),
+                skip_if_refused,
+                ..statement
+            };
             return self.statements.push(statement);
         }
         let texts = split_statements(&ddl.query);
@@ -48,9 +61,19 @@ impl Planner<'_> {
                 continue;
             };
             let default_schema = Some(table.schema.to_string());
-            let statement = self.new_statement(&table.schema, &table.table.name, with_ttl_off(text));
+            let text = self.with_plain_zoned_columns(&with_ttl_off(text), table);
+            let statement = self.new_statement(&table.schema, &table.table.name, text);
             self.statements.push(DdlStatement { default_schema, time_zone: time_zone.clone(), ..statement });
         }
+    }
+
+    fn with_plain_zoned_columns(&mut self, text: &str, table: &TableRef) -> String {
+        let zoned = table.table.columns.iter().filter(|column| is_zoned(&table.table, column));
+        if !self.dialect.has_plain_zoned_columns {
+            return text.to_owned();
+        }
+        zoned.for_each(|column| self.warnings.report_omission(plain_warning(&describe_table(table), column)));
+        as_plain_columns(text, &table.table)
     }
 
     /// Returns the time zone of the source's session, in which TiDB interpreted the DDL's time literals. Takes the zone

@@ -119,3 +119,16 @@ fn changes_of_partitions_need_no_statement_without_partitions() {
         assert!(statements_for(kind, 0, query, None, vec![change]).is_empty(), "{kind:?}");
     }
 }
+
+#[test]
+fn tidb_reads_a_statement_with_the_sql_mode_that_its_result_shows() {
+    let modes = |query: &str, comment: &str| {
+        let mut table = table("a");
+        Arc::make_mut(&mut table.table).comment = comment.to_owned();
+        statements(query, None, vec![SchemaChange::CreateTable(table)]).remove(0).sql_modes
+    };
+    assert_eq!(modes(r#"CREATE TABLE a ("id" INT)"#, ""), ["ANSI_QUOTES"]);
+    assert_eq!(modes(r#"CREATE TABLE a (id INT) COMMENT "id""#, "id"), [""; 0]);
+    assert_eq!(modes(r"CREATE TABLE a (id INT) COMMENT 'C:\new'", r"C:\new"), ["NO_BACKSLASH_ESCAPES"]);
+    assert_eq!(modes(r"CREATE TABLE a (id INT) COMMENT 'C:\\new'", r"C:\new"), [""; 0]);
+}

@@ -30,7 +30,7 @@ pub(crate) struct Batch<'a> {
     /// Changes of all keyless tables, in the order of the stream.
     pub(crate) keyless: Vec<OrderedChange<'a>>,
     /// Tables and columns with texts that are invalid in their character set. The server replaces invalid characters.
-    pub(crate) invalid_text_columns: Vec<(TableRef, String)>,
+    pub(crate) invalid_text_columns: Vec<(TableRef, String, CommitTs)>,
 }
 
 /// Splits the transactions so that each table has a single definition within a batch. Consecutive transactions can see
@@ -93,7 +93,7 @@ impl<'a> Batch<'a> {
         let mut tables: Vec<TableChanges<'a>> = Vec::new();
         let mut table_indexes: HashMap<(&'a str, &'a str), usize> = HashMap::new();
         let mut keyless: Vec<OrderedChange<'a>> = Vec::new();
-        let mut invalid_text_columns: Vec<(TableRef, String)> = Vec::new();
+        let mut invalid_text_columns: Vec<(TableRef, String, CommitTs)> = Vec::new();
         for txn in transactions {
             let record = RecordId { commit_ts: txn.commit_ts, start_ts: txn.start_ts };
             let earlier_changes = keyless.len();
@@ -106,7 +106,9 @@ impl<'a> Batch<'a> {
                     Some(index) => *index,
                     None => {
                         let layout = Arc::new(layout_of(&change.table));
-                        tables.push(TableChanges { layout, rows: Vec::new(), apply_one_by_one: false });
+                        let apply_one_by_one =
+                            layout.lacks_changes && layout.unique_keys.has_more_than_row_key();
+                        tables.push(TableChanges { layout, rows: Vec::new(), apply_one_by_one });
                         table_indexes.insert(name, tables.len() - 1);
                         tables.len() - 1
                     }
@@ -117,9 +119,9 @@ impl<'a> Batch<'a> {
                     && let Some(column) = table_changes.layout.invalid_text_column(row)
                     && !invalid_text_columns
                         .iter()
-                        .any(|(table, name)| *table == change.table && *name == column.name)
+                        .any(|(table, name, _)| *table == change.table && *name == column.name)
                 {
-                    invalid_text_columns.push((change.table.clone(), column.name.clone()));
+                    invalid_text_columns.push((change.table.clone(), column.name.clone(), txn.commit_ts));
                 }
                 let row = OrderedChange {
                     layout: Arc::clone(&table_changes.layout),

@@ -18,10 +18,10 @@ use crate::sql::layout::Layout;
 use crate::sql::literal;
 
 /// The last state of a row.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct NetChange<'a> {
     /// The first key column, or 0 if it is not an integer. Sorting by it groups neighbouring rows into one statement.
-    sort_number: i128,
+    pub(crate) sort_number: i128,
     /// The key columns as SQL literals, separated by commas.
     pub(crate) key_literals: String,
     /// Any image of the row. Only its key values are used.

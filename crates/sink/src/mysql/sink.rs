@@ -3,23 +3,23 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use binlog_catalog::{Ddl, Event, SchemaChange, Table, Transaction};
-use binlog_types::{CommitTs, TableId};
-use sqlx::Row as _;
+use binlog_catalog::{Ddl, Event, SchemaChange, SequenceValue, Table, TableRef, Transaction, doubt_about};
+use binlog_types::{CommitTs, DoubtCause, TableId};
 
 use crate::ddl::dialect::DbKind;
-use crate::ddl::recycle_bin::{self, BinContents};
+use crate::ddl::recycle_bin::BinContents;
 use crate::ddl::scope::DdlScope;
 use crate::dml::batch::{Batch, KeyedTable, same_definition, split_at_table_changes};
 use crate::dml::ordered_change::OrderedChange;
+use crate::error_class::{ErrorClass, classify};
 use crate::mysql::session::columns::DestinationColumns;
 use crate::mysql::session::connection::Connection;
 use crate::mysql::session::free_connections;
 use crate::mysql::session::server::Server;
 use crate::mysql::session::server_identity::ServerInstance;
-use crate::mysql::tables::loopback;
 use crate::mysql::tables::sink_tables::Intent;
 use crate::mysql::tables::state::SavedState;
+use crate::mysql::tables::{loopback, recycle_bin};
 use crate::mysql::unfinished::UnfinishedEvents;
 use crate::mysql::work::apply::StatementWriter;
 use crate::mysql::work::ddl::DdlRun;
@@ -32,7 +32,7 @@ use crate::schedule::Claim;
 use crate::sql::layout::Layout;
 use crate::sql::names::TableName;
 use crate::warn_once::WarnOnce;
-use crate::{Checkpoint, Error, ErrorLocation, MySqlDestination, RecycleBin, SinkOptions};
+use crate::{Checkpoint, Doubts, Error, ErrorLocation, MySqlDestination, SinkOptions};
 
 /// Maximum number of rows in a statement. Longer statements are not faster.
 const MAX_STATEMENT_ROWS: usize = 1000;
@@ -64,13 +64,15 @@ impl MySqlSink {
     pub(crate) async fn open(
         destination: &MySqlDestination,
         mut options: SinkOptions,
+        doubts: Doubts,
     ) -> Result<Self, Error> {
         options.workers = options.workers.max(1);
         options.batch_rows = options.batch_rows.max(1);
-        let mut main_connection = Connection::new(destination);
+        let mut main_connection = Connection::new(destination).with_doubts(doubts.clone());
         let main = &mut main_connection;
         let mut server = Server::detect(main).await?;
         server.dialect.compares_bytes = options.source_compares_bytes;
+        server.dialect.has_plain_zoned_columns = true;
         options.workers = free_connections::limit_workers(main, options.workers).await?;
         if let Some(marks) = options.loopback_marks {
             loopback::create_mark_table(main, marks, options.workers).await?;
@@ -78,10 +80,10 @@ impl MySqlSink {
         let instance = main.pin_server(options.keep_checkpoint).await?;
         let saved_state =
             if options.keep_checkpoint { Some(SavedState::open(main, &options).await?) } else { None };
-        let recycle_bin = open_recycle_bin(main, &server, options.recycle_bin.clone()).await?;
+        let recycle_bin = recycle_bin::open(main, &server, options.recycle_bin.clone()).await?;
         let run_comment =
             saved_state.as_ref().map(|state| state.sink_tables.run_comment.clone()).unwrap_or_default();
-        let pipeline = open_pipeline(destination, &options, &instance, saved_state.as_ref(), 0);
+        let pipeline = open_pipeline(destination, &options, &instance, saved_state.as_ref(), &doubts, 0);
         tracing::info!(destination = %destination, server = server.version, dialect = server.dialect.name(), "opened the destination");
         Ok(MySqlSink {
             destination: destination.clone(),
@@ -104,7 +106,14 @@ impl MySqlSink {
     /// Starts a pipeline whose first ticket follows `last_ticket`.
     pub(super) fn start_pipeline(&self, last_ticket: u64) -> Pipeline {
         let saved_state = self.saved_state.as_ref();
-        open_pipeline(&self.destination, &self.options, &self.instance, saved_state, last_ticket)
+        open_pipeline(
+            &self.destination,
+            &self.options,
+            &self.instance,
+            saved_state,
+            &self.main_connection.doubts,
+            last_ticket,
+        )
     }
 
     pub(crate) fn expect_recovery(&mut self, tables: Vec<TableId>) {
@@ -132,6 +141,25 @@ impl MySqlSink {
             && self.highest_submitted <= checkpoint.commit_ts;
         let Some(state) = &mut self.saved_state else { return Ok(()) };
         state.save(&mut self.main_connection, checkpoint, equals_source).await
+    }
+
+    /// Lets a sequence continue after a value. A server never sets one back with this.
+    pub(crate) async fn raise_sequence(
+        &mut self,
+        SequenceValue { sequence, value, .. }: &SequenceValue,
+    ) -> Result<(), Error> {
+        let name = TableName::of(sequence).quoted(false);
+        if !self.server.dialect.kind.has_sequences() {
+            return Ok(());
+        }
+        match self.main_connection.fetch(&format!("SELECT SETVAL({name}, {value})")).await {
+            // A later DDL may have dropped it.
+            Err(error) if classify(&error) == ErrorClass::Permanent => {
+                self.warnings.report(format!("sequence {name} does not follow the source: {error}"));
+                Ok(())
+            }
+            result => result.map(drop).map_err(Error::cannot("set a sequence")),
+        }
     }
 
     /// Whether to hold back new events until all jobs have finished, because the next checkpoint needs the
@@ -185,7 +213,7 @@ impl MySqlSink {
             let ticket = self.plan_and_submit(events)?;
             if let Some(event @ Event::Ddl(ddl)) = events.last() {
                 let may_be_applied =
-                    self.earlier_intent(RecordId::of(event)).is_some() || self.is_in_doubt(ddl);
+                    self.earlier_intent(RecordId::of(event)).is_some() || self.is_unsure(ddl);
                 self.destination_columns.apply_ddl(ddl, may_be_applied, ticket);
             }
             last_ticket = Some(ticket);
@@ -216,12 +244,12 @@ impl MySqlSink {
     }
 
     /// Whether another drainer may have applied the DDL.
-    fn is_in_doubt(&self, ddl: &Ddl) -> bool {
-        self.saved_state.as_ref().is_some_and(|state| ddl.commit_ts <= state.in_doubt_through)
+    fn is_unsure(&self, ddl: &Ddl) -> bool {
+        self.saved_state.as_ref().is_some_and(|state| ddl.commit_ts <= state.unsure_through)
     }
 
     fn plan_ddl(&mut self, ddl: &Ddl, record: RecordId, jobs: &mut Vec<PlannedJob>) -> Result<(), Error> {
-        let (earlier_intent, in_doubt) = (self.earlier_intent(record), self.is_in_doubt(ddl));
+        let (earlier_intent, unsure) = (self.earlier_intent(record), self.is_unsure(ddl));
         if earlier_intent.is_some_and(|intent| intent.is_done) {
             return Ok(());
         }
@@ -235,9 +263,10 @@ impl MySqlSink {
             return Ok(());
         }
         self.drop_expired(ddl.commit_ts, jobs);
-        let may_have_run = earlier_intent.is_some() || in_doubt;
+        let may_have_run = earlier_intent.is_some() || unsure;
         let dialect = &self.server.dialect;
         let statements = crate::ddl::plan(dialect, ddl, &self.recycle_bin, may_have_run, &mut self.warnings)?;
+        self.warnings.take_omissions().for_each(|text| self.main_connection.doubts.add_omission(text));
         let mut scope = DdlScope::of(ddl, dialect.kind);
         for change in &ddl.changes {
             for name in self.recycle_bin.apply(change, ddl.commit_ts) {
@@ -256,8 +285,10 @@ impl MySqlSink {
             // This cannot fail, because a scope only has names.
             scope: serde_json::to_string(&scope).unwrap_or_default(),
             earlier_intent,
-            in_doubt,
+            unsure,
             skip_missing_objects: self.options.skip_ddl_of_missing_objects,
+            changes: ddl.changes.clone(),
+            checks_result: dialect.is_tidb(),
         };
         if let Some(state) = &mut self.saved_state {
             state.expect_intent();
@@ -297,22 +328,34 @@ impl MySqlSink {
         let saved_state = self.saved_state.as_ref();
         let is_applied =
             |table: &_, record| saved_state.is_some_and(|s| s.applied_before.is_applied(table, record));
-        let layout_of = |table: &_| {
+        let layout_of = |table: &TableRef| {
             let differences = self.destination_columns.differences(table);
-            Layout::for_destination(table, &differences).with_kind(self.server.dialect.kind)
+            let filter = self.options.change_filter.as_ref();
+            let lacks_changes =
+                filter.is_some_and(|filter| filter.leaves_out_changes(&table.schema, &table.table.name));
+            Layout {
+                lacks_changes,
+                ..Layout::for_destination(table, &differences).with_kind(self.server.dialect.kind)
+            }
         };
         let batch = Batch::new(transactions, self.earlier_progress(), is_applied, layout_of)?;
-        for (table, column) in &batch.invalid_text_columns {
-            self.warnings.report(format!(
-                "table `{}`.`{}`: column `{column}` holds bytes that are not text in its character set: {} stores \u{fffd} in their place",
-                table.schema, table.table.name, self.server.dialect.name()
-            ));
+        for (table, column, commit_ts) in &batch.invalid_text_columns {
+            let reason = format!(
+                "column `{column}` holds bytes that are not text in its character set: {} stores \u{fffd} in their place",
+                self.server.dialect.name()
+            );
+            self.main_connection.doubts.add(doubt_about(table, *commit_ts, DoubtCause::Value, reason));
         }
         let row_count: usize = batch.keyed.iter().map(row_count).sum();
         // Spread a small batch across all connections. Use longer statements for a large batch.
         let max_rows = (row_count / (2 * self.options.workers))
             .clamp(self.options.batch_rows, MAX_STATEMENT_ROWS.max(self.options.batch_rows));
-        let writer = StatementWriter { server: &self.server, max_rows, run_comment: &self.run_comment };
+        let writer = StatementWriter {
+            server: &self.server,
+            max_rows,
+            run_comment: &self.run_comment,
+            gets_net_changes: self.options.late_rows,
+        };
         let first_job = jobs.len();
         for table in &batch.keyed {
             if let Some((name, definition)) = name_and_definition(table)
@@ -328,7 +371,7 @@ impl MySqlSink {
         let limits = Limits {
             max_statement_bytes: self.server.max_statement_bytes,
             max_packet_bytes: self.server.max_packet_bytes,
-            in_doubt_through: saved_state.map_or(CommitTs::ZERO, |state| state.in_doubt_through),
+            unsure_through: saved_state.map_or(CommitTs::ZERO, |state| state.unsure_through),
         };
         if self.options.keep_transactions_whole {
             let planned: Vec<Job> = jobs.drain(first_job..).map(|(job, _)| job).collect();
@@ -358,11 +401,13 @@ fn open_pipeline(
     options: &SinkOptions,
     instance: &Arc<ServerInstance>,
     saved_state: Option<&SavedState>,
+    doubts: &Doubts,
     last_ticket: u64,
 ) -> Pipeline {
     let workers = (0..options.workers).map(|id| {
         let mark = options.loopback_marks.map(|marks| loopback::update_mark_statement(marks, id));
         Connection::for_rows(destination, Arc::clone(instance), mark, options.observer.clone())
+            .with_doubts(doubts.clone())
             .of_writer(saved_state.map(|state| Arc::clone(&state.writer)))
     });
     Pipeline::start(workers.collect(), saved_state.map(|state| &state.sink_tables), last_ticket)
@@ -437,24 +482,4 @@ fn merge_into_transaction(
     }
     let transaction = location.map(|location| ProgressTransaction { parts, location, progress_after });
     Ok(transaction.map(|transaction| (Job::ProgressTransaction(transaction), Claim::Everything)))
-}
-
-/// Lists the tables in the recycle bin. Not needed for TiDB, which can recover dropped tables itself.
-async fn open_recycle_bin(
-    connection: &mut Connection,
-    server: &Server,
-    policy: RecycleBin,
-) -> Result<BinContents, Error> {
-    if policy == RecycleBin::Off || server.dialect.kind == DbKind::TiDb {
-        return Ok(BinContents::default());
-    }
-    let sql = format!(
-        "SELECT table_name FROM information_schema.tables WHERE table_schema = '{}'",
-        recycle_bin::BIN_SCHEMA
-    );
-    let read_error = Error::cannot("look into the recycle bin");
-    let rows = connection.fetch(&sql).await.map_err(&read_error)?;
-    let names: Vec<String> =
-        rows.iter().map(|row| row.try_get(0)).collect::<Result<_, _>>().map_err(&read_error)?;
-    Ok(BinContents::new(policy, names.iter().map(String::as_str)))
 }

@@ -15,16 +15,20 @@ pub(crate) struct TableDifferences {
     pub(crate) unwritable_columns: Vec<usize>,
     /// The destination has columns that the source does not have. Their values must not change.
     pub(crate) has_extra_columns: bool,
+    /// Positions of the source's generated columns that are plain ones in the destination.
+    pub(crate) plain_columns: Vec<usize>,
 }
 
 /// How to write and find the rows of a table in the destination.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Layout {
     pub(crate) table: TableRef,
-    /// Positions of the columns that the sink writes: visible, not generated, and present in the destination.
+    /// Positions of the columns that the sink writes: visible, and present but not generated in the destination.
     pub(crate) written_columns: Vec<usize>,
     /// See [`TableDifferences::has_extra_columns`].
     pub(crate) has_extra_columns: bool,
+    /// See [`crate::ChangeFilter`].
+    pub(crate) lacks_changes: bool,
     /// The kind of the destination.
     pub(crate) kind: DbKind,
     /// Positions of the columns by which the sink finds a row. `None`: the table has no key.
@@ -47,10 +51,20 @@ impl Layout {
     pub(crate) fn for_destination(table: &TableRef, destination: &TableDifferences) -> Self {
         let mut written_columns = writable_columns(&table.table);
         written_columns.retain(|offset| !destination.unwritable_columns.contains(offset));
+        written_columns.extend(&destination.plain_columns);
+        written_columns.sort_unstable();
         let key_offsets = table.table.key_columns_among(|offset| written_columns.contains(&offset));
         let unique_keys = UniqueKeys::new(&table.table, key_offsets.as_deref());
         let (table, has_extra_columns) = (table.clone(), destination.has_extra_columns);
-        Layout { table, written_columns, has_extra_columns, kind: DbKind::MariaDb, key_offsets, unique_keys }
+        Layout {
+            table,
+            written_columns,
+            has_extra_columns,
+            lacks_changes: false,
+            kind: DbKind::MariaDb,
+            key_offsets,
+            unique_keys,
+        }
     }
 
     pub(crate) fn column(&self, offset: usize) -> Option<&Column> {

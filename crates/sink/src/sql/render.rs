@@ -97,7 +97,14 @@ pub fn render_ddl_sql(ddl: &Ddl, dialect: SqlDialect) -> Vec<String> {
                 }
                 let zone = statement.time_zone.as_ref().map(|zone| literal::text(zone.name()));
                 lines.extend(zone.iter().map(|name| format!("SET time_zone = {name};")));
+                let modes = Some(statement.sql_modes.join(",")).filter(|modes| !modes.is_empty());
+                lines.extend(
+                    modes.iter().map(|modes| format!("SET sql_mode = CONCAT(@@sql_mode, ',{modes}');")),
+                );
                 lines.push(format!("{};", statement.sql.trim().trim_end_matches(';')));
+                lines.extend(
+                    modes.map(|_| "SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES';".to_owned()),
+                );
                 lines.extend(zone.map(|_| "SET time_zone = '+00:00';".to_owned()));
             }
             lines

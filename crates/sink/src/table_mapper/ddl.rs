@@ -3,17 +3,23 @@
 use binlog_archive::{Statement, Subject};
 use binlog_catalog::Ddl;
 use binlog_catalog::sql::{Token, tokens};
+use binlog_types::{Doubt, DoubtCause};
 
 use super::TableMapper;
 use super::error::MapperError as Error;
+use super::spelling::respell;
 use crate::StatementOutcome;
 use crate::ddl::hidden_key::DROP_HIDDEN_KEY;
+use crate::error::shorten_sql;
 
 impl TableMapper {
-    /// Runs a DDL. `in_doubt`: an earlier run may have run it already.
-    pub async fn run_ddl(&mut self, ddl: &Ddl, in_doubt: bool) -> Result<(), Error> {
+    /// Runs a DDL. `unsure`: an earlier run may have run it already.
+    pub async fn run_ddl(&mut self, ddl: &Ddl, unsure: bool) -> Result<(), Error> {
         self.forget_tables();
-        let statement = Statement::parse(&ddl.query);
+        let query = respell(&mut self.session, &ddl.query).await;
+        let query =
+            query.map_err(|source| Error::Sink { position: ddl.commit_ts.ts().prev().into(), source })?;
+        let statement = Statement::parse(&query);
         let text = match self.add_database(&statement, ddl).await? {
             Some(text) => text,
             None => self.destination_text(&statement, ddl),
@@ -23,7 +29,7 @@ impl TableMapper {
         let mut outcome = if statement.partitions_one_by_one().len() > 1 {
             self.drop_partitions(&statement, ddl, String::new()).await?
         } else {
-            self.execute(&statement, ddl, &text, in_doubt).await?
+            self.execute(&statement, ddl, &text, unsure).await?
         };
         if let StatementOutcome::Unsupported(why) = &outcome
             && let Some(text) = Statement::parse(&text).without_mysql_8_parts()
@@ -34,7 +40,7 @@ impl TableMapper {
                 why,
                 "running a DDL without its indexes over expressions, and without ENFORCED"
             );
-            outcome = self.execute(&statement, ddl, &text, in_doubt).await?;
+            outcome = self.execute(&statement, ddl, &text, unsure).await?;
         }
         if let StatementOutcome::HasPrimaryKey(why) = outcome {
             outcome = self.replace_primary_key(&statement, ddl, why).await?;
@@ -61,6 +67,10 @@ impl TableMapper {
                     why,
                     "skipped a DDL that the destination does not support; no rows depend on it"
                 );
+                self.doubts.add_omission(format!(
+                    "the destination does not support: {}",
+                    shorten_sql(statement.text)
+                ));
                 Ok(())
             }
             StatementOutcome::Unsupported(why)
@@ -78,7 +88,7 @@ impl TableMapper {
         statement: &Statement<'_>,
         ddl: &Ddl,
         text: &str,
-        in_doubt: bool,
+        unsure: bool,
     ) -> Result<StatementOutcome, Error> {
         let database = match &statement.subject {
             // The database may not exist yet, so do not switch to it.
@@ -86,7 +96,7 @@ impl TableMapper {
             Subject::Tables(_) | Subject::Other => statement.database.as_deref(),
         };
         let position = ddl.commit_ts.ts().prev().into();
-        match self.session.execute_ddl(database, text, in_doubt).await {
+        match self.session.execute_ddl(database, text, unsure).await {
             Ok(StatementOutcome::NoPartition(why)) if self.can_skip(statement) => {
                 Ok(StatementOutcome::Unsupported(why))
             }
@@ -143,13 +153,14 @@ impl TableMapper {
         for text in statements {
             match self.execute(statement, ddl, &text, false).await? {
                 StatementOutcome::Done => {}
-                StatementOutcome::NoPartition(why) => tracing::warn!(
-                    commit_ts = ddl.commit_ts.raw(),
-                    statement = text,
-                    why,
-                    "the destination's table does not have this partition: rows that the source deleted with it may still be in the table; \
-                     delete them by hand"
-                ),
+                StatementOutcome::NoPartition(_) => {
+                    let Subject::Tables(tables) = &statement.subject else { continue };
+                    let reason = "the destination lacks a partition that the source has emptied, so it may still have those rows";
+                    for (database, table) in tables {
+                        let name = (database.as_deref().unwrap_or_default(), table.as_str());
+                        self.doubts.add(Doubt::new(name, ddl.commit_ts, DoubtCause::Definition, reason));
+                    }
+                }
                 refused => return Ok(refused),
             }
         }

@@ -13,16 +13,16 @@ use crate::sql::names::backtick;
 use crate::{Checkpoint, Sink};
 
 impl TableMapper {
-    /// Applies a DDL, and saves a checkpoint before and after it. So only the first DDL after a crash is `in_doubt`.
+    /// Applies a DDL, and saves a checkpoint before and after it. So only the first DDL after a crash is `unsure`.
     /// All earlier events must be durable.
-    pub async fn apply_ddl(&mut self, sink: &mut Sink, ddl: Ddl, in_doubt: bool) -> Result<(), Error> {
+    pub async fn apply_ddl(&mut self, sink: &mut Sink, ddl: Ddl, unsure: bool) -> Result<(), Error> {
         let position: CommitTs = ddl.commit_ts.ts().prev().into();
         let sink_error = |source| Error::Sink { position, source };
         // The text does not tell the schema version. With 0, a drainer looks it up by the commit_ts.
         let checkpoint =
             |commit_ts| Checkpoint { commit_ts, schema_version: SchemaVersion(0), consistent: false };
         let saved = sink.checkpoint().await.map_err(sink_error)?;
-        let may_have_begun = in_doubt && saved.is_some_and(|saved| saved.commit_ts == position);
+        let may_have_begun = unsure && saved.is_some_and(|saved| saved.commit_ts == position);
         sink.save_checkpoint(checkpoint(position)).await.map_err(sink_error)?;
         let query = format!("use {}; {}", backtick(&ddl.schema), ddl.query);
         let ddl = if ddl.schema.is_empty() { ddl } else { Ddl { query, ..ddl } };
@@ -42,8 +42,8 @@ impl TableMapper {
                 return Err(Error::DdlFailed { commit_ts, statement: ddl.query, why: why.to_owned() });
             }
             None => {
-                let result = self.run_ddl(&ddl, in_doubt).await;
-                if result.is_err() && !in_doubt && !exchanges_partition(&statement) {
+                let result = self.run_ddl(&ddl, unsure).await;
+                if result.is_err() && !unsure && !exchanges_partition(&statement) {
                     // Otherwise the next run sees a crash, and may take the same error for a sign that the DDL has run.
                     let _ =
                         sink.save_checkpoint(Checkpoint { consistent: true, ..checkpoint(position) }).await;

@@ -8,6 +8,7 @@ mod ddl;
 mod ddl_log;
 pub(crate) mod error;
 mod message_ddl;
+mod spelling;
 #[cfg(test)]
 mod tests;
 
@@ -20,7 +21,7 @@ use binlog_types::{CommitTs, StartTs};
 use self::collations::Collations;
 use self::ddl_log::DdlLog;
 use self::error::MapperError as Error;
-use crate::{Destination, Session, SinkOptions};
+use crate::{Destination, Doubts, Session, SinkOptions};
 
 /// The capacity of the mapping cache. When the cache is full, it is cleared.
 const MAX_MAPPINGS: usize = 4096;
@@ -39,6 +40,7 @@ struct Mapping {
 #[derive(Debug)]
 pub struct TableMapper {
     session: Session,
+    doubts: Doubts,
     collations: Collations,
     /// Only for SQLite: see [`TableMapper::read_definitions`].
     ddl_log: Option<DdlLog>,
@@ -59,6 +61,7 @@ impl TableMapper {
         let collations = Collations::read(&mut session, compares_bytes).await.map_err(sink_error)?;
         Ok(TableMapper {
             session,
+            doubts: Doubts::default(),
             collations,
             ddl_log: None,
             destination_tables: HashMap::new(),
@@ -66,6 +69,17 @@ impl TableMapper {
             last_commit_ts: CommitTs::ZERO,
             earlier_records: 0,
         })
+    }
+
+    /// Makes the mapper note in `doubts` what its DDLs leave undone.
+    #[must_use]
+    pub fn with_doubts(self, doubts: Doubts) -> Self {
+        TableMapper { doubts, ..self }
+    }
+
+    /// The mapper's connection.
+    pub fn session(&mut self) -> &mut Session {
+        &mut self.session
     }
 
     /// Prepares the mapper for a SQLite file. Its tables are those that [`TableMapper::apply_ddl`] has created up to

@@ -199,3 +199,21 @@ fn only_ddl_that_touches_no_rows_may_be_skipped() {
         assert!(!touches_no_rows(text), "{text}");
     }
 }
+
+#[tokio::test]
+async fn names_in_another_case_mean_the_same_table() {
+    for server in SqlServer::both().unwrap() {
+        server
+            .sql("CREATE DATABASE shop; CREATE TABLE shop.orders(a INT); INSERT INTO shop.orders VALUES (1)")
+            .unwrap();
+        let mut mapper = mapper(&server).await;
+        for query in [
+            "use `SHOP`; DROP TABLE IF EXISTS ORDERS",
+            "use `shop`; CREATE TABLE orders (a INT)",
+            "use `shop`; ALTER TABLE Shop.Orders ADD b INT",
+        ] {
+            mapper.run_ddl(&ddl(query), false).await.unwrap();
+        }
+        assert_eq!(server.sql("SELECT COUNT(*), MAX(b) FROM shop.orders").unwrap(), "0\tNULL\n");
+    }
+}

@@ -384,11 +384,11 @@ async fn timestamps_are_converted_in_the_time_zone_of_the_session() {
             ]
         );
     }
-    // The server does not know this time zone.
+    // Neither the sink nor the server knows this time zone.
     for database in Database::servers() {
         let mut sink = database.open().await;
         sink.apply(vec![created(100, &[&before])]).await.unwrap();
-        let unknown = Zone::of_location("Asia/Shanghai", 0);
+        let unknown = Zone::of_location("Mars/Olympus", 0);
         let error = sink.apply(vec![alter(&before, &after, unknown)]).await.unwrap_err().to_string();
         assert!(error.contains("mysql_tzinfo_to_sql"), "{error}");
     }
@@ -437,5 +437,28 @@ async fn current_date_is_a_default() {
         let (date, rest) = rows[0].strip_prefix("1,").unwrap().split_once(',').unwrap();
         assert!(date.starts_with("20") && date.len() == 10, "{rows:?}");
         assert_eq!(rest, "1970-02-19 00:00:00");
+    }
+}
+
+/// The servers of the tests have no tables of time zones. TiDB takes the repeated hour as winter time.
+#[tokio::test]
+async fn a_datetime_becomes_a_timestamp_by_the_offset_of_its_own_season() {
+    let (before, after) = (table(ColumnType::datetime(0)), table(ColumnType::timestamp(0)));
+    let column = &before.table.columns[1];
+    let local = ["2026-01-15 12:00:00", "2026-07-15 12:00:00", "2026-10-25 02:30:00"];
+    let row = |(id, text): (i64, &str)| {
+        insert(&before, vec![int(id), Some(Value::from_text(text.as_bytes(), column).unwrap())])
+    };
+    for database in Database::all() {
+        let (fill, zone) =
+            (txn(110, (1..).zip(local).map(row).collect()), Zone::of_location("Europe/Berlin", 0));
+        database
+            .open()
+            .await
+            .apply(vec![created(100, &[&before]), fill, alter(&before, &after, zone)])
+            .await
+            .unwrap();
+        let utc = ["1,2026-01-15 11:00:00", "2,2026-07-15 10:00:00", "3,2026-10-25 01:30:00"];
+        assert_eq!(database.rows("d", "t").await, utc, "{}", database.name());
     }
 }

@@ -68,6 +68,8 @@ async fn values_that_the_server_changes_are_logged() {
         for name in ["k", "n"] {
             assert_eq!(server.sql(&format!("SELECT id FROM d.{name}")).unwrap(), "2\n");
         }
+        let doubts: Vec<String> = sink.doubts().list().iter().map(binlog_types::Doubt::name).collect();
+        assert_eq!(doubts, ["d.k", "d.n"]);
         drop(guard);
         let log = String::from_utf8(log.0.lock().unwrap().clone()).unwrap();
         assert!(log.contains("column `u` holds bytes that are not text"), "{log}");

@@ -7,6 +7,7 @@ mod captures;
 mod changed_values;
 mod chunks;
 mod columns;
+mod doubts;
 mod early_index_drop;
 mod fuzz;
 mod keys;

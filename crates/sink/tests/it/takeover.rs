@@ -16,7 +16,7 @@ fn after(millis: u64) -> u64 {
 
 /// The original was killed one second after its last checkpoint. The events of that second are repeated.
 #[tokio::test]
-async fn a_drainer_that_was_killed_leaves_a_window_in_doubt() {
+async fn a_drainer_that_was_killed_leaves_a_window_unsure() {
     let server = Mariadb::start().unwrap();
     let keyless =
         in_db(builder(1, "n").column("a", ColumnType::int()).column("v", ColumnType::int()).build());
@@ -50,7 +50,7 @@ async fn a_drainer_that_was_killed_leaves_a_window_in_doubt() {
     sink.apply(events.clone()).await.unwrap();
     assert_eq!(server.sql("SELECT * FROM d.n ORDER BY a").unwrap(), "1\t2\n3\t1\n");
     assert_eq!(server.sql("SELECT id FROM d.new").unwrap().trim(), "1");
-    // The range stays in doubt across restarts, until the checkpoint has passed it …
+    // The range stays unsure across restarts, until the checkpoint has passed it …
     let checkpoint = |millis| Checkpoint {
         commit_ts: CommitTs::new(after(millis)),
         schema_version: SchemaVersion(3),
@@ -60,7 +60,7 @@ async fn a_drainer_that_was_killed_leaves_a_window_in_doubt() {
     drop(sink);
     let mut sink = open().await;
     sink.apply(vec![txn(after(2000), vec![delete(&keyless, row(9, 9))])]).await.unwrap();
-    // … and later events are not in doubt.
+    // … and later events are not unsure.
     let error = sink.apply(vec![txn(after(20_000), vec![delete(&keyless, row(9, 9))])]).await.unwrap_err();
     assert!(error.to_string().contains("`d`.`n`"), "{error}");
     let mut sink = open().await;
@@ -68,12 +68,15 @@ async fn a_drainer_that_was_killed_leaves_a_window_in_doubt() {
     drop(sink);
     let mut sink = open().await;
     let error = sink.apply(vec![txn(after(31_000), vec![delete(&keyless, row(9, 9))])]).await.unwrap_err();
-    assert!(error.to_string().contains("`d`.`n`"), "a checkpoint of one's own is in no doubt: {error}");
+    assert!(
+        error.to_string().contains("`d`.`n`"),
+        "a checkpoint of one's own leaves nothing unsure: {error}"
+    );
 }
 
 /// A drainer that stopped cleanly has applied nothing after its checkpoint.
 #[tokio::test]
-async fn an_orderly_end_leaves_no_doubt() {
+async fn an_orderly_end_leaves_nothing_unsure() {
     let server = Mariadb::start().unwrap();
     let keyless = in_db(builder(1, "n").column("a", ColumnType::int()).build());
     server

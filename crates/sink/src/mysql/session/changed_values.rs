@@ -5,12 +5,14 @@
 
 use std::sync::Arc;
 
-use binlog_types::server_message_without_values;
+use binlog_types::{DoubtCause, server_message_without_values};
 use sqlx::Row as _;
 
+use crate::ErrorLocation;
 use crate::error::shorten_sql;
 use crate::error_class::{NO_DEFAULT_VALUE, REFUSED_VALUE};
 use crate::mysql::session::connection::{Connection, TimeLimit};
+use crate::sql::literal;
 
 const DISABLE_STRICT_MODE: &str =
     "SET SESSION sql_mode = REPLACE(@@SESSION.sql_mode, 'STRICT_ALL_TABLES', '')";
@@ -18,6 +20,9 @@ const ENABLE_STRICT_MODE: &str = "SET SESSION sql_mode = CONCAT(@@SESSION.sql_mo
 
 /// Warning codes for a DDL: the server shortened an index, or substituted another column type.
 const CHANGED_BY_DDL: [u32; 2] = [1071, 1246];
+
+/// Warning code: the server has cut a value.
+const DATA_TRUNCATED: u32 = 1265;
 
 impl Connection {
     /// Runs a statement without strict mode, and logs the values that the server changed.
@@ -47,10 +52,10 @@ impl Connection {
             let is_changed_value =
                 code != NO_DEFAULT_VALUE && (REFUSED_VALUE.contains(&code) || CHANGED_BY_DDL.contains(&code));
             if level == "Warning" && is_changed_value {
-                messages.push(row.try_get_unchecked::<String, _>(2)?);
+                messages.push((code, row.try_get_unchecked::<String, _>(2)?));
             }
         }
-        if let Some(first_change) = messages.first() {
+        if let Some((_, first_change)) = messages.first() {
             tracing::warn!(
                 values = messages.len(),
                 statement = shorten_sql(sql),
@@ -58,6 +63,30 @@ impl Connection {
                 server_message_without_values(first_change)
             );
         }
+        self.changed_value = messages.into_iter().next();
         Ok(())
+    }
+
+    /// Puts a table in doubt if the last statement, which wrote its rows, has stored a value changed.
+    pub(crate) async fn doubt_changed_value(&mut self, location: &ErrorLocation) {
+        let Some((code, message)) = self.changed_value.take() else { return };
+        // The server also warns of the empty value of an ENUM, which it stores as the source has.
+        if code == DATA_TRUNCATED
+            && let Some(column) = message.split('\'').nth(1)
+        {
+            let [schema, table, column] = [&*location.schema, &location.table, column].map(literal::text);
+            let sql = format!(
+                "SELECT 1 FROM information_schema.columns WHERE table_schema = {schema} AND table_name = {table} AND \
+                 column_name = {column} AND data_type = 'enum'"
+            );
+            if Box::pin(self.fetch_once(&sql)).await.is_ok_and(|rows| !rows.is_empty()) {
+                return;
+            }
+        }
+        let reason = format!(
+            "the destination cannot store a value unchanged: {}",
+            server_message_without_values(&message)
+        );
+        self.doubts.add_at(location, DoubtCause::Value, reason);
     }
 }

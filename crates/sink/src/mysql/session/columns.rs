@@ -8,17 +8,19 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_catalog::{Ddl, Event, SchemaChange, Table, TableKind, TableRef};
+use binlog_catalog::{Column, Ddl, Event, SchemaChange, Table, TableKind, TableRef, doubt_about};
+use binlog_types::{CommitTs, DoubtCause};
 use sqlx::Row as _;
 use tokio::time::Instant;
 
-use crate::Error;
 use crate::ddl::hidden_key;
+use crate::ddl::zoned_columns::is_zoned;
 use crate::mysql::session::connection::Connection;
 use crate::mysql::session::width::{DestinationType, is_narrower};
 use crate::mysql::work::pipeline::Pipeline;
 use crate::sql::layout::TableDifferences;
 use crate::sql::literal;
+use crate::{Doubts, Error};
 
 /// How often to reread the definition of a table that lacks columns, in case somebody has added them.
 const REREAD_INTERVAL: Duration = Duration::from_secs(30);
@@ -31,13 +33,16 @@ struct TableColumns {
     is_writable: HashMap<String, bool>,
     /// When the sink noticed that columns of the source are missing.
     missing_since: Option<Instant>,
+    /// Whether the sink has seen rows of the table.
+    has_rows: bool,
 }
 
 impl TableColumns {
     fn of(table: &Table) -> Self {
         let visible = table.columns.iter().filter(|c| c.is_visible());
-        let is_writable = visible.map(|c| (c.name.to_lowercase(), c.is_writable())).collect();
-        TableColumns { is_writable, missing_since: None }
+        let is_writable =
+            visible.map(|c| (c.name.to_lowercase(), c.is_writable() || is_zoned(table, c))).collect();
+        TableColumns { is_writable, ..TableColumns::default() }
     }
 
     /// Changes the columns as an ALTER TABLE of the source does.
@@ -105,6 +110,7 @@ impl DestinationColumns {
                         let table = &change.table;
                         if !last_table.is_some_and(|last| Arc::ptr_eq(last, &table.table)) {
                             self.read_table(connection, pipeline, table).await?;
+                            self.doubt_zoned_columns(&connection.doubts, table, txn.commit_ts);
                         }
                         last_table = Some(&table.table);
                     }
@@ -123,6 +129,24 @@ impl DestinationColumns {
             }
         }
         Ok(())
+    }
+
+    /// Puts a table in doubt, once in a run, if the destination computes columns that depend on the writer's time zone.
+    fn doubt_zoned_columns(&mut self, doubts: &Doubts, table: &TableRef, commit_ts: CommitTs) {
+        let known =
+            self.tables_by_schema.get_mut(&table.schema).and_then(|tables| tables.get_mut(&table.table.name));
+        let Some(columns) = known.filter(|columns| !columns.has_rows) else { return };
+        columns.has_rows = true;
+        let is_computed = |c: &&Column| columns.is_writable.get(&c.name.to_lowercase()) == Some(&false);
+        let zoned = table.table.columns.iter().filter(|c| is_zoned(&table.table, c)).filter(is_computed);
+        let names: Vec<&str> = zoned.map(|column| column.name.as_str()).collect();
+        if !names.is_empty() {
+            let reason = format!(
+                "the destination computes {} in UTC, and the source in the time zone of each writer. Make them plain columns there",
+                names.join(", ")
+            );
+            doubts.add(doubt_about(table, commit_ts, DoubtCause::Value, reason));
+        }
     }
 
     async fn read_table(
@@ -213,6 +237,14 @@ impl DestinationColumns {
                 None if self.skip_missing_columns => differences.unwritable_columns.push(offset),
                 // The next statement will fail, with the name of the column.
                 None => {}
+            }
+        }
+        for (offset, column) in
+            table.table.columns.iter().enumerate().filter(|(_, c)| is_zoned(&table.table, c))
+        {
+            if columns.is_writable.get(&column.name.to_lowercase()) == Some(&true) {
+                differences.plain_columns.push(offset);
+                written += 1;
             }
         }
         differences.has_extra_columns =

@@ -11,9 +11,10 @@ use tokio::time::Instant;
 use crate::error_class::{ErrorClass, classify, is_refused_value};
 use crate::mysql::session::opening::{self, SessionId};
 use crate::mysql::session::server_identity::ServerInstance;
+use crate::mysql::session::views;
 use crate::mysql::session::writer::Writer;
 use crate::sql::literal;
-use crate::{Error, MySqlDestination, NotApplied, StatementKind, StatementObserver};
+use crate::{Doubts, Error, MySqlDestination, NotApplied, StatementKind, StatementObserver};
 
 /// Maximum number of attempts. With backoff they span over four minutes, enough for a server to restart.
 const MAX_ATTEMPTS: u32 = 60;
@@ -44,6 +45,9 @@ pub(crate) struct Connection {
     observer: Option<Arc<dyn StatementObserver>>,
     /// Must admit each new session. `None`: the sink keeps no checkpoint.
     writer: Option<Arc<Writer>>,
+    pub(crate) doubts: Doubts,
+    /// The code and the text of the warning, if the last statement has stored a value changed.
+    pub(super) changed_value: Option<(u32, String)>,
 }
 
 impl Connection {
@@ -56,6 +60,8 @@ impl Connection {
             update_mark_statement: None,
             observer: None,
             writer: None,
+            doubts: Doubts::default(),
+            changed_value: None,
         }
     }
 
@@ -94,6 +100,11 @@ impl Connection {
     /// Makes this a connection of the sink that has `writer`.
     pub(crate) fn of_writer(self, writer: Option<Arc<Writer>>) -> Self {
         Connection { writer, ..self }
+    }
+
+    /// Makes this a connection of the sink that has `doubts`.
+    pub(crate) fn with_doubts(self, doubts: Doubts) -> Self {
+        Connection { doubts, ..self }
     }
 
     /// See [`MySqlDestination::ddl_time_zone`].
@@ -170,11 +181,16 @@ impl Connection {
     /// Runs a DDL once, without a time limit. By default, the server may change values that do not fit a new column
     /// type, because TiDB has changed them, too.
     pub(crate) async fn execute_ddl(&mut self, sql: &str) -> sqlx::Result<u64> {
+        if let Some(for_invoker) = views::for_invoker(sql) {
+            return self.create_view(sql, &for_invoker).await;
+        }
         let sql = Arc::new(sql.to_owned());
         if self.destination.is_strict() {
             return self.execute_within(&sql, TimeLimit::None).await;
         }
-        self.run_without_strict_mode(&sql, TimeLimit::None).await
+        let result = self.run_without_strict_mode(&sql, TimeLimit::None).await;
+        self.changed_value = None;
+        result
     }
 
     pub(crate) async fn execute_within(&mut self, sql: &Arc<String>, limit: TimeLimit) -> sqlx::Result<u64> {
@@ -351,6 +367,15 @@ impl Connection {
     /// Sets the time zone in which the server converts TIMESTAMPs, until [`Connection::close_session`].
     pub(crate) async fn set_time_zone(&mut self, zone: &Zone) -> sqlx::Result<u64> {
         self.execute_once(&format!("SET SESSION time_zone = {}", literal::text(zone.name()))).await
+    }
+
+    /// Adds SQL modes, until [`Connection::close_session`].
+    pub(crate) async fn add_sql_modes(&mut self, modes: &[&str]) -> sqlx::Result<u64> {
+        self.execute_once(&format!(
+            "SET SESSION sql_mode = CONCAT(@@SESSION.sql_mode, ',{}')",
+            modes.join(",")
+        ))
+        .await
     }
 
     /// Closes the session. The next statement opens one with the usual settings.

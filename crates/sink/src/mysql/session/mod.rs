@@ -8,5 +8,6 @@ pub(crate) mod free_connections;
 pub(crate) mod opening;
 pub(crate) mod server;
 pub(crate) mod server_identity;
+mod views;
 pub(crate) mod width;
 pub(crate) mod writer;

@@ -41,20 +41,17 @@ const MAX_ORIGINAL_LAG_MILLIS: u64 = 10_000;
 struct LastSaved {
     commit_ts: u64,
     /// Another drainer may have applied events up to here. Zero: none.
-    in_doubt_through: u64,
+    unsure_through: u64,
 }
 
 impl LastSaved {
     fn parse(text: &str) -> Option<Self> {
-        let (commit_ts, in_doubt_through) = text.split_once(' ')?;
-        Some(LastSaved {
-            commit_ts: commit_ts.parse().ok()?,
-            in_doubt_through: in_doubt_through.parse().ok()?,
-        })
+        let (commit_ts, unsure_through) = text.split_once(' ')?;
+        Some(LastSaved { commit_ts: commit_ts.parse().ok()?, unsure_through: unsure_through.parse().ok()? })
     }
 
     fn text(self) -> String {
-        format!("{} {}", self.commit_ts, self.in_doubt_through)
+        format!("{} {}", self.commit_ts, self.unsure_through)
     }
 }
 
@@ -143,7 +140,7 @@ impl CheckpointTable {
     }
 
     /// Returns the commit_ts up to which another drainer may have applied events after `checkpoint`.
-    pub(crate) fn in_doubt_through(&self, checkpoint: Option<Checkpoint>) -> CommitTs {
+    pub(crate) fn unsure_through(&self, checkpoint: Option<Checkpoint>) -> CommitTs {
         match (checkpoint, self.last_saved) {
             (Some(checkpoint), last_saved)
                 if !checkpoint.consistent
@@ -151,7 +148,7 @@ impl CheckpointTable {
             {
                 CommitTs::new(checkpoint.commit_ts.raw() + (MAX_ORIGINAL_LAG_MILLIS << 18))
             }
-            (_, last_saved) => CommitTs::new(last_saved.unwrap_or_default().in_doubt_through),
+            (_, last_saved) => CommitTs::new(last_saved.unwrap_or_default().unsure_through),
         }
     }
 
@@ -227,16 +224,16 @@ impl CheckpointTable {
         main: &mut Connection,
         checkpoint: &Checkpoint,
         ts_map: &TsMap,
-        in_doubt_through: CommitTs,
+        unsure_through: CommitTs,
     ) -> Result<(), Error> {
         let json = checkpoint_json(checkpoint, ts_map);
         if self.stored_text.as_ref() == Some(&json) {
             return Ok(());
         }
-        let still_in_doubt = checkpoint.commit_ts < in_doubt_through;
+        let is_still_unsure = checkpoint.commit_ts < unsure_through;
         let last_saved = LastSaved {
             commit_ts: checkpoint.commit_ts.raw(),
-            in_doubt_through: if still_in_doubt { in_doubt_through.raw() } else { 0 },
+            unsure_through: if is_still_unsure { unsure_through.raw() } else { 0 },
         };
         // Write this row before the checkpoint. Otherwise, after a crash between the two writes, the checkpoint would
         // seem to come from another drainer.

@@ -42,7 +42,7 @@ pub(crate) struct SavedState {
     /// The DDLs that an earlier run finished after the checkpoint.
     pub(crate) done_ddls: AppliedBefore,
     /// Another drainer may have applied events up to here. Zero: none.
-    pub(crate) in_doubt_through: CommitTs,
+    pub(crate) unsure_through: CommitTs,
     /// Whether saving the next checkpoint should also delete the intents at or below it.
     may_have_obsolete_intents: bool,
 }
@@ -82,7 +82,7 @@ impl SavedState {
         killed.map_err(Error::cannot("end the statements of an earlier run"))?;
         checkpoint_table.pin_separate_server().await?;
         let (mut checkpoint, mut ts_map) = checkpoint_table.load(connection).await?;
-        let in_doubt_through = checkpoint_table.in_doubt_through(checkpoint);
+        let unsure_through = checkpoint_table.unsure_through(checkpoint);
         let checkpoint_copy = options
             .checkpoint_destination
             .is_some()
@@ -101,16 +101,16 @@ impl SavedState {
                 // Keep the note of the last saved checkpoint. After a crash, a higher checkpoint would look foreign.
                 checkpoint_table.replace(connection, &copy, json).await?;
             } else {
-                checkpoint_table.save(connection, &copy, &copied_ts_map, in_doubt_through).await?;
+                checkpoint_table.save(connection, &copy, &copied_ts_map, unsure_through).await?;
             }
             (checkpoint, ts_map) = (Some(copy), copied_ts_map);
         }
         sink_tables.set_checkpoint_ts(checkpoint.map_or(CommitTs::ZERO, |c| c.commit_ts));
         if let Some(checkpoint) = checkpoint
-            && in_doubt_through > checkpoint.commit_ts
+            && unsure_through > checkpoint.commit_ts
         {
             tracing::warn!(
-                checkpoint = %checkpoint.commit_ts, through = %in_doubt_through,
+                checkpoint = %checkpoint.commit_ts, through = %unsure_through,
                 "another drainer wrote the checkpoint and was killed: events up to `through` may already be applied"
             );
         }
@@ -125,7 +125,7 @@ impl SavedState {
             intents: HashMap::new(),
             applied_before: AppliedBefore::default(),
             done_ddls: AppliedBefore::default(),
-            in_doubt_through,
+            unsure_through,
             may_have_obsolete_intents: true,
         };
         let (progress, checkpoint_then) = state.sink_tables.read_progress(connection).await?;
@@ -190,7 +190,7 @@ impl SavedState {
         if let Some(copy) = &self.checkpoint_copy {
             copy.save(connection, &checkpoint, &self.ts_map).await?;
         }
-        self.checkpoint_table.save(connection, &checkpoint, &self.ts_map, self.in_doubt_through).await?;
+        self.checkpoint_table.save(connection, &checkpoint, &self.ts_map, self.unsure_through).await?;
         self.checkpoint = Some(checkpoint);
         self.sink_tables.set_checkpoint_ts(checkpoint.commit_ts);
         if std::mem::take(&mut self.may_have_obsolete_intents) {

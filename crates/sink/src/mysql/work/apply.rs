@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use binlog_catalog::{ChangeKind, Row};
+use binlog_catalog::{ChangeKind, Column, Row, Value, flag};
 
 use crate::Error;
 use crate::dml::batch::KeyedTable;
@@ -26,6 +26,8 @@ pub(crate) struct StatementWriter<'a> {
     pub(crate) max_rows: usize,
     /// A comment to write into each statement, by which a later run finds it. May be empty.
     pub(crate) run_comment: &'a str,
+    /// Whether the caller has netted the changes, so that a delete may be all that is left of a new row.
+    pub(crate) gets_net_changes: bool,
 }
 
 /// How to write rows.
@@ -79,6 +81,7 @@ impl StatementWriter<'_> {
 
     fn plan_net_changes(&self, changes: &NetChanges<'_>, jobs: &mut Vec<PlannedJob>) -> Result<(), Error> {
         let layout = &*changes.layout;
+        self.plan_highest_id(changes, jobs)?;
         let first_delete = jobs.len();
         let (new_rows, existing_rows): (Vec<_>, Vec<_>) = changes.puts.iter().partition(|put| put.is_new);
         let (upserts, replaces): (Vec<&NetChange<'_>>, Vec<_>) =
@@ -100,6 +103,32 @@ impl StatementWriter<'_> {
             jobs.push(fence());
             jobs.insert(first_put, fence());
             jobs.insert(first_delete, fence());
+        }
+        Ok(())
+    }
+
+    /// Writes the row with the highest AUTO_INCREMENT value, although it is deleted again. Otherwise the destination's
+    /// counter would stay below that value, and hand it out once more. Only changed rows can conflict with this row.
+    fn plan_highest_id(&self, changes: &NetChanges<'_>, jobs: &mut Vec<PlannedJob>) -> Result<(), Error> {
+        let layout = &*changes.layout;
+        let has_counter = |column: &Column| column.ty.flag & flag::AUTO_INCREMENT != 0;
+        let Some(offset) = layout.table.table.columns.iter().position(has_counter) else { return Ok(()) };
+        let id = |row: &Row| match row.get(offset) {
+            Some(Some(Value::Int(id))) => i128::from(*id),
+            Some(Some(Value::UInt(id))) => i128::from(*id),
+            _ => 0,
+        };
+        let unwritten = changes.deletes.iter().filter(|delete| delete.is_new || self.gets_net_changes);
+        let Some(delete) = unwritten.max_by_key(|delete| id(delete.key_row)) else { return Ok(()) };
+        let written = changes.puts.iter().filter_map(|put| put.final_row).map(id).max().unwrap_or(0);
+        if id(delete.key_row) > written && !layout.has_extra_columns && layout.has_all_values(delete.key_row)
+        {
+            let put = NetChange { final_row: Some(delete.key_row), ..delete.clone() };
+            if !self.plan_puts(layout, &[&put], WriteMode::Replace, jobs)?
+                && let Some((_, claim)) = jobs.last_mut()
+            {
+                *claim = Claim::Tables(vec![TableName::of(&layout.table)]);
+            }
         }
         Ok(())
     }
@@ -258,6 +287,7 @@ impl StatementWriter<'_> {
             location: layout.location_at(change.commit_ts),
             if_no_row_changed: if_no_row_changed.map(with_comment),
             delete_conflicting_rows: delete_conflicting_rows.map(with_comment),
+            logs_displaced_rows: layout.lacks_changes,
         };
         let others = [&statement.if_no_row_changed, &statement.delete_conflicting_rows];
         for sql in std::iter::once(&statement.sql).chain(others.into_iter().flatten()) {

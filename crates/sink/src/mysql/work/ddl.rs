@@ -1,8 +1,12 @@
 //! Applies a DDL to a server. Records each finished statement, so that a later run can continue after a crash.
 
+use std::collections::HashMap;
+
+use binlog_catalog::{Column, SchemaChange, TableKind, doubt_about};
+use binlog_types::{DoubtCause, server_message_without_values};
 use sqlx::Row as _;
 
-use crate::ddl::{DdlStatement, hidden_key};
+use crate::ddl::{DdlStatement, defined_columns, hidden_key};
 use crate::error::shorten_sql;
 use crate::error_class::{ErrorClass, classify, server_code};
 use crate::mysql::session::connection::{Backoff, Connection};
@@ -24,9 +28,12 @@ pub(crate) struct DdlRun {
     /// How far an earlier run got. `None`: no earlier run started the DDL.
     pub(crate) earlier_intent: Option<Intent>,
     /// Another drainer may have applied the DDL, without an intent.
-    pub(crate) in_doubt: bool,
+    pub(crate) unsure: bool,
     /// See [`crate::SinkOptions::skip_ddl_of_missing_objects`].
     pub(crate) skip_missing_objects: bool,
+    pub(crate) changes: Vec<SchemaChange>,
+    /// Whether to compare the new columns with the source's, because the statements have the user's text.
+    pub(crate) checks_result: bool,
 }
 
 impl DdlRun {
@@ -47,12 +54,15 @@ impl DdlRun {
             if number < finished {
                 continue;
             }
-            let in_doubt = self.in_doubt || (self.earlier_intent.is_some() && number == finished);
-            let result = self.run_statement(connection, statement, in_doubt).await;
-            if statement.time_zone.is_some() {
+            let unsure = self.unsure || (self.earlier_intent.is_some() && number == finished);
+            let result = self.run_statement(connection, statement, unsure).await;
+            if statement.time_zone.is_some() || !statement.sql_modes.is_empty() {
                 connection.close_session().await;
             }
-            result?;
+            if result? && self.checks_result && number + 1 == self.statements.len() as u64 {
+                self.check_result(connection).await?;
+            }
+            connection.doubts.save().await?;
             intent.finished_statements = number + 1;
             intent.is_done = number + 1 == self.statements.len() as u64;
             if let Some(sink_tables) = sink_tables {
@@ -62,12 +72,69 @@ impl DdlRun {
         Ok(())
     }
 
+    /// Puts the tables of the DDL in doubt.
+    fn doubt(&self, connection: &Connection, reason: &str) {
+        let tables = self.changes.iter().flat_map(|change| match change {
+            SchemaChange::RenameTable { before, .. } => vec![before],
+            change => change.tables(),
+        });
+        for table in tables.filter(|table| table.table.kind == TableKind::Table) {
+            // Just before the DDL, so that the doubt follows the table through it.
+            let since = self.record.commit_ts.ts().prev().into();
+            connection.doubts.add(doubt_about(table, since, DoubtCause::Definition, reason));
+        }
+    }
+
+    /// Compares the columns that the DDL has made with those of the source. The destination's defaults may differ.
+    async fn check_result(&self, connection: &mut Connection) -> Result<(), Error> {
+        let read_error = Error::cannot("read the destination's columns");
+        for change in &self.changes {
+            let columns = defined_columns(change);
+            let Some(table) =
+                change.tables().pop().filter(|t| t.table.kind == TableKind::Table && !columns.is_empty())
+            else {
+                continue;
+            };
+            let sql = format!(
+                "SELECT LOWER(column_name), COALESCE(collation_name, '') FROM information_schema.columns \
+                 WHERE table_schema = {} AND table_name = {}",
+                literal::text(&table.schema),
+                literal::text(&table.table.name)
+            );
+            let rows = connection.fetch(&sql).await.map_err(&read_error)?;
+            let found = rows.iter().map(|row| Ok((row.try_get_unchecked(0)?, row.try_get_unchecked(1)?)));
+            let found: HashMap<String, String> = found.collect::<Result<_, _>>().map_err(&read_error)?;
+            let differs = |column: &&&Column| match found.get(&column.name.to_lowercase()) {
+                Some(collation) => {
+                    column.ty.is_text()
+                        && !column.ty.collate.is_empty()
+                        && !collation.eq_ignore_ascii_case(&column.ty.collate)
+                }
+                None => column.is_visible(),
+            };
+            if let Some(column) = columns.iter().find(differs) {
+                let reason = format!(
+                    "after a DDL, the destination's column `{}` is missing or has another collation",
+                    column.name
+                );
+                connection.doubts.add(doubt_about(
+                    table,
+                    self.record.commit_ts,
+                    DoubtCause::Definition,
+                    reason,
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns false if the statement was skipped.
     async fn run_statement(
         &self,
         connection: &mut Connection,
         statement: &DdlStatement,
-        mut in_doubt: bool,
-    ) -> Result<(), Error> {
+        mut unsure: bool,
+    ) -> Result<bool, Error> {
         let with_statement = |source| Error::statement(&statement.location, &statement.sql, source);
         let mut backoff = Backoff::default();
         let mut sql = statement.sql.as_str();
@@ -76,13 +143,16 @@ impl DdlRun {
                 Some(zone) => connection.set_time_zone(zone).await,
                 None => Ok(0),
             };
+            if result.is_ok() && !statement.sql_modes.is_empty() {
+                result = connection.add_sql_modes(&statement.sql_modes).await;
+            }
             if let Some(schema) = statement.default_schema.as_ref().filter(|_| result.is_ok()) {
                 result = connection.execute(&format!("USE {}", crate::sql::names::backtick(schema))).await;
             }
             if result.is_ok() {
                 result = connection.execute_ddl(sql).await;
             }
-            let Err(error) = result else { return Ok(()) };
+            let Err(error) = result else { return Ok(true) };
             let code = server_code(&error);
             let code_in = |codes: &[u32]| code.is_some_and(|c| codes.contains(&c));
             if code == Some(MULTIPLE_PRIMARY_KEYS)
@@ -98,20 +168,30 @@ impl DdlRun {
                     return Err(with_statement(error));
                 }
             }
-            let may_have_nothing_to_do = in_doubt || statement.required_table.is_some();
+            let may_have_nothing_to_do = unsure || statement.required_table.is_some();
             if code_in(&ALREADY_DONE) || (may_have_nothing_to_do && code_in(&MISSING_OBJECT)) {
                 tracing::warn!(location = %statement.location, statement = statement.sql, %error, "skipped a DDL that is already done");
-                return Ok(());
+                return Ok(false);
             }
             if self.skip_missing_objects && code_in(&MISSING_OBJECT) {
                 tracing::warn!(location = %statement.location, statement = statement.sql, %error, "skipped a DDL: the destination does not have the object that it changes");
                 connection.report_not_applied(NotApplied::Ddl);
-                return Ok(());
+                self.doubt(
+                    connection,
+                    "a DDL was skipped, because the destination does not have the object that it changes",
+                );
+                return Ok(false);
             }
             if classify(&error) == ErrorClass::Permanent {
                 if statement.skip_if_refused {
                     tracing::warn!(location = %statement.location, statement = self.query, %error, "skipped a DDL that the server does not support");
-                    return Ok(());
+                    let (location, why) =
+                        (&statement.location, server_message_without_values(&error.to_string()).to_string());
+                    connection.doubts.add_omission(format!(
+                        "`{}`.`{}`: the destination refuses its DDL: {why}",
+                        location.schema, location.table
+                    ));
+                    return Ok(false);
                 }
                 if code == Some(UNKNOWN_TIME_ZONE) {
                     return Err(Error::Unsupported {
@@ -124,7 +204,7 @@ impl DdlRun {
                 }
                 return Err(with_statement(error));
             }
-            in_doubt |= classify(&error) == ErrorClass::ConnectionLost;
+            unsure |= classify(&error) == ErrorClass::ConnectionLost;
             if !backoff.wait_for_retry(&error).await {
                 return Err(with_statement(error));
             }

@@ -40,7 +40,7 @@ pub(crate) enum TxnPart {
         expected_rows: Option<(&'static str, u64)>,
     },
     /// A change of one row that another drainer may have applied.
-    InDoubt {
+    Unsure {
         sql: Arc<String>,
         location: ErrorLocation,
         action: &'static str,
@@ -154,15 +154,17 @@ impl TxnPart {
             TxnPart::Sql { sql, location, expected_rows } => {
                 let result = connection.execute_in_transaction(sql).await;
                 let found = result.map_err(RowError::sql(location, sql))?;
+                connection.doubt_changed_value(location).await;
                 if let Some((action, expected)) = *expected_rows {
                     check_copies(location, action, (expected, found), sql).map_err(RowError::Permanent)?;
                 }
             }
-            TxnPart::InDoubt { sql, location, action } => {
+            TxnPart::Unsure { sql, location, action } => {
                 let changed_rows = match connection.execute_in_transaction(sql).await {
                     Err(error) if is_duplicate(&error) => 0,
                     result => result.map_err(RowError::sql(location, sql))?,
                 };
+                connection.doubt_changed_value(location).await;
                 if changed_rows == 0 {
                     tracing::warn!(%location, action, statement = shorten_sql(sql), "skipped a change: another drainer most likely applied it before it was killed");
                     connection.report_not_applied(NotApplied::Row);
@@ -178,6 +180,7 @@ impl TxnPart {
                     result = connection.execute_in_transaction(&sql).await;
                 }
                 result.map_err(RowError::sql(&statement.location, &statement.sql))?;
+                connection.doubt_changed_value(&statement.location).await;
             }
             TxnPart::SingleRow(statement) => statement.apply(connection, true).await?,
             TxnPart::BulkDelete(bulk) => bulk.run(connection).await?,
@@ -191,10 +194,10 @@ impl TxnPart {
 /// # Errors
 /// If the statement for a single row exceeds `max_allowed_packet`.
 pub(crate) fn plan_parts(chunk: &[OrderedChange<'_>], limits: Limits) -> Result<Vec<TxnPart>, Error> {
-    let (in_doubt, certain) =
-        chunk.split_at(chunk.partition_point(|row| row.commit_ts <= limits.in_doubt_through));
+    let (unsure, certain) =
+        chunk.split_at(chunk.partition_point(|row| row.commit_ts <= limits.unsure_through));
     // Another drainer may have applied some of these changes. Apply them one by one, to find out which.
-    let mut parts = plan_one_by_one(in_doubt, limits, true);
+    let mut parts = plan_one_by_one(unsure, limits, true);
     // Net changes turn an update into a DELETE and an INSERT, which would lose the values of destination-only columns.
     // So if a table has both such columns and updates, apply its changes one by one.
     let is_unsafe_update = |row: &&OrderedChange<'_>| {
@@ -210,7 +213,7 @@ pub(crate) fn plan_parts(chunk: &[OrderedChange<'_>], limits: Limits) -> Result<
         None => plan_one_by_one(certain, limits, false),
     });
     for part in &parts {
-        if let TxnPart::Sql { sql, location, .. } | TxnPart::InDoubt { sql, location, .. } = part {
+        if let TxnPart::Sql { sql, location, .. } | TxnPart::Unsure { sql, location, .. } = part {
             check_length(sql, location, limits.max_packet_bytes)?;
         }
     }
@@ -305,17 +308,17 @@ fn plan_net_changes(counts: &[CopyCount<'_>], limits: Limits) -> Vec<TxnPart> {
     parts.finish()
 }
 
-/// Plans the changes one by one, in their order. `in_doubt`: another drainer may have applied some of them.
+/// Plans the changes one by one, in their order. `unsure`: another drainer may have applied some of them.
 fn plan_one_by_one<'r, 'a: 'r>(
     rows: impl IntoIterator<Item = &'r OrderedChange<'a>>,
     limits: Limits,
-    in_doubt: bool,
+    unsure: bool,
 ) -> Vec<TxnPart> {
     let mut parts = PartsBuilder::default();
     for row in rows {
         let layout = &row.layout;
         let (sql, action) = match row.kind {
-            ChangeKind::Insert(values) if in_doubt => {
+            ChangeKind::Insert(values) if unsure => {
                 (statement::insert_row("INSERT", layout, values), "insert")
             }
             ChangeKind::Insert(values) => {
@@ -333,8 +336,8 @@ fn plan_one_by_one<'r, 'a: 'r>(
             }
         };
         let (sql, location) = (Arc::new(sql), layout.location_at(row.commit_ts));
-        parts.push(if in_doubt {
-            TxnPart::InDoubt { sql, location, action }
+        parts.push(if unsure {
+            TxnPart::Unsure { sql, location, action }
         } else {
             TxnPart::Sql { sql, location, expected_rows: Some((action, 1)) }
         });

@@ -14,7 +14,7 @@ pub(crate) struct Limits {
     /// The server refuses longer statements (`max_allowed_packet`).
     pub(crate) max_packet_bytes: usize,
     /// Another drainer may have applied changes up to here. Zero: none.
-    pub(crate) in_doubt_through: CommitTs,
+    pub(crate) unsure_through: CommitTs,
 }
 
 /// A statement for several rows. It may run twice.
@@ -47,6 +47,8 @@ pub(crate) struct SingleRowStatement {
     /// Runs if `sql` fails with a duplicate key, before `sql` is retried. The conflicting rows are newer images written
     /// before a crash. Deleting them is safe, because the sink will apply their changes again.
     pub(crate) delete_conflicting_rows: Option<Arc<String>>,
+    /// Whether to log that the change displaces other rows. See [`crate::ChangeFilter`].
+    pub(crate) logs_displaced_rows: bool,
 }
 
 /// The error of a statement that writes rows.
@@ -86,6 +88,7 @@ impl RowStatement {
             sql = overwriting;
             result = connection.execute_rows(&sql).await;
         }
+        connection.doubt_changed_value(&self.location).await;
         result.map(drop).map_err(|source| Error::statement(&self.location, &sql, source))
     }
 
@@ -128,12 +131,18 @@ impl SingleRowStatement {
         sql: &Arc<String>,
     ) -> Result<u64, RowError> {
         let mut result = connection.execute_single_row(sql, in_transaction).await;
+        // REPLACE counts the rows that it deletes, too.
+        let mut displaces = result.as_ref().is_ok_and(|rows| *rows > 1);
         if result.as_ref().is_err_and(is_duplicate)
             && let Some(delete) = &self.delete_conflicting_rows
         {
             let deleted = connection.execute_single_row(delete, in_transaction).await;
-            deleted.map_err(RowError::sql(&self.location, delete))?;
+            displaces = deleted.map_err(RowError::sql(&self.location, delete))? > 0;
             result = connection.execute_single_row(sql, in_transaction).await;
+        }
+        connection.doubt_changed_value(&self.location).await;
+        if self.logs_displaced_rows && displaces {
+            tracing::warn!(location = %self.location, "a row has replaced one with the same unique value, which a filter has kept from being changed");
         }
         result.map_err(RowError::sql(&self.location, sql))
     }

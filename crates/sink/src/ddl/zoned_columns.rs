@@ -1,0 +1,55 @@
+//! Stored generated columns whose value depends on the time zone of the session that wrote the row.
+//!
+//! A destination would compute them in UTC. The binlogs have their values, so the sink makes them plain columns.
+
+use binlog_catalog::sql::{Token, tokens};
+use binlog_catalog::{Column, Table, tp};
+
+/// Whether a column is stored, and is generated from a TIMESTAMP or as one.
+pub(crate) fn is_zoned(table: &Table, column: &Column) -> bool {
+    column.generated_stored && column.is_visible() && depends_on_zone(table, column)
+}
+
+fn depends_on_zone(table: &Table, column: &Column) -> bool {
+    // An expression can only use generated columns that come before its own.
+    let uses_zone = |used: &Column| {
+        used.ty.tp == tp::TIMESTAMP || used.offset < column.offset && depends_on_zone(table, used)
+    };
+    let mut used = tokens(&column.generated_expr)
+        .filter_map(|token| table.column(&token.name().filter(|_| token.text.starts_with('`'))?));
+    column.is_generated() && (column.ty.tp == tp::TIMESTAMP || used.any(uses_zone))
+}
+
+/// The warning that a column of the table `label` is made a plain one.
+pub(super) fn plain_warning(label: &str, column: &Column) -> String {
+    format!(
+        "{label}: column `{}` is not generated here: its value depends on the time zone of each writer",
+        column.name
+    )
+}
+
+/// Removes `[GENERATED ALWAYS] AS (…) STORED` from the zoned columns of `table` in the text of a CREATE TABLE.
+pub(super) fn as_plain_columns(text: &str, table: &Table) -> String {
+    let words: Vec<Token<'_>> = tokens(text).collect();
+    let (mut out, mut copied) = (String::new(), 0);
+    let (mut depth, mut is_zoned_column, mut clause_start) = (0, false, None);
+    for pair in words.windows(2) {
+        let (word, next) = (&pair[0], &pair[1]);
+        depth += i32::from(word.is_symbol('(')) - i32::from(word.is_symbol(')'));
+        if depth != 1 {
+            continue;
+        }
+        if word.is_symbol('(') || word.is_symbol(',') {
+            let name = next.name().unwrap_or_else(|| next.text.trim_matches('"').to_owned());
+            (is_zoned_column, clause_start) = (table.column(&name).is_some_and(|c| is_zoned(table, c)), None);
+        } else if is_zoned_column && (word.is_word("generated") || word.is_word("as")) {
+            clause_start.get_or_insert(word.start);
+        } else if word.is_word("stored")
+            && let Some(start) = clause_start.take()
+        {
+            out.push_str(text.get(copied..start).unwrap_or_default());
+            copied = word.end();
+        }
+    }
+    out + text.get(copied..).unwrap_or_default()
+}

@@ -1,0 +1,152 @@
+//! Keeps doubts with their tables through renames, drops and recoveries. Does no I/O.
+//!
+//! After a crash, a run sees some DDLs again. So each entry knows the last DDL that it has followed.
+
+use binlog_catalog::meta::job_type;
+use binlog_catalog::{Ddl, SchemaChange, TableKind, TableRef, doubt_about};
+use binlog_types::{CommitTs, Doubt, DoubtCause};
+use serde::{Deserialize, Serialize};
+
+/// With more entries, one doubt about all tables stands for the rest. So the list fits into one row of any server.
+pub(super) const MAX_ENTRIES: usize = 5000;
+/// How long a dropped table keeps its doubts, in case FLASHBACK brings it back.
+const KEEP_DROPPED_MILLIS: u64 = 30 * 24 * 3600 * 1000;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub(super) struct List(Vec<Entry>);
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Entry {
+    #[serde(flatten)]
+    doubt: Doubt,
+    /// The entry reflects the DDLs up to here.
+    followed_through: CommitTs,
+    /// The id of the table, if it was dropped or truncated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    dropped_table: Option<i64>,
+}
+
+impl Entry {
+    fn is_about(&self, table: &TableRef) -> bool {
+        let is_same = |a: &str, b: &str| a.to_lowercase() == b.to_lowercase();
+        self.dropped_table.is_none()
+            && is_same(&self.doubt.table, &table.table.name)
+            && is_same(&self.doubt.database, &table.schema)
+    }
+
+    fn says_the_same(&self, other: &Entry) -> bool {
+        let (a, b) = (&self.doubt, &other.doubt);
+        (a.cause, &a.table, &a.database, a.after_job) == (b.cause, &b.table, &b.database, b.after_job)
+            && self.dropped_table == other.dropped_table
+    }
+
+    /// The entry as a DDL leaves it, for `table`.
+    fn moved_to(&self, table: &TableRef, ddl: &Ddl) -> Entry {
+        let mut entry = Entry { followed_through: ddl.commit_ts, dropped_table: None, ..self.clone() };
+        (entry.doubt.database, entry.doubt.table) = (table.schema.to_string(), table.table.name.clone());
+        entry
+    }
+
+    /// The entries that a DDL makes of this one. `None`: it does not concern this entry.
+    fn after(&self, ddl: &Ddl) -> Option<Vec<Entry>> {
+        let dropped =
+            |table: &TableRef| Entry { dropped_table: Some(table.table.id.0), ..self.moved_to(table, ddl) };
+        ddl.changes.iter().find_map(|change| match change {
+            _ if self.doubt.after_job == Some(ddl.job_id) => {
+                let mut entry = self.clone();
+                entry.doubt.after_job = None;
+                Some(vec![entry])
+            }
+            SchemaChange::RenameTable { before, after } if self.is_about(before) => {
+                Some(vec![self.moved_to(after, ddl)])
+            }
+            SchemaChange::DropTable(table) if self.is_about(table) => Some(vec![dropped(table)]),
+            SchemaChange::DropDatabase { tables, .. } => {
+                tables.iter().find(|table| self.is_about(table)).map(|table| vec![dropped(table)])
+            }
+            // An empty table has no wrong rows. But a skipped change may have been a DDL.
+            SchemaChange::TruncateTable { before, after } if self.is_about(before) => {
+                let stays = matches!(self.doubt.cause, DoubtCause::Definition | DoubtCause::Skip);
+                Some(stays.then(|| self.moved_to(after, ddl)).into_iter().chain([dropped(before)]).collect())
+            }
+            SchemaChange::RecoverTable(table) if self.dropped_table == Some(table.table.id.0) => {
+                Some(vec![self.moved_to(table, ddl)])
+            }
+            SchemaChange::ExchangePartition { partitioned, plain }
+                if self.is_about(partitioned) || self.is_about(plain) =>
+            {
+                Some(vec![self.moved_to(partitioned, ddl), self.moved_to(plain, ddl)])
+            }
+            _ => None,
+        })
+    }
+}
+
+impl List {
+    pub(super) fn add(&mut self, doubt: Doubt) {
+        let doubt = match self.0.len() {
+            ..MAX_ENTRIES => doubt,
+            _ => Doubt::about_all(
+                doubt.since,
+                DoubtCause::Other,
+                "more tables are in doubt than the list can name",
+            ),
+        };
+        let entry = Entry { followed_through: doubt.since, dropped_table: None, doubt };
+        let text = entry.doubt.after_job.is_none().then(|| entry.doubt.to_string());
+        if self.insert(entry)
+            && let Some(text) = text
+        {
+            tracing::warn!("a table is in doubt: {text}");
+        }
+    }
+
+    /// Returns whether the entry says something new.
+    fn insert(&mut self, entry: Entry) -> bool {
+        let is_new = !self.0.iter().any(|known| known.says_the_same(&entry));
+        self.0.extend(is_new.then_some(entry));
+        is_new
+    }
+
+    pub(super) fn follow(&mut self, ddl: &Ddl) {
+        let mut changed = Vec::new();
+        self.0.retain(|entry| {
+            let age = ddl.commit_ts.ts().physical().saturating_sub(entry.followed_through.ts().physical());
+            let after = (entry.followed_through < ddl.commit_ts).then(|| entry.after(ddl)).flatten();
+            let stays = after.is_none() && (entry.dropped_table.is_none() || age < KEEP_DROPPED_MILLIS);
+            changed.extend(after.into_iter().flatten());
+            stays
+        });
+        for entry in changed {
+            self.insert(entry);
+        }
+        // The table filter turns a rename from a name that it excludes into a creation.
+        for change in &ddl.changes {
+            if let SchemaChange::CreateTable(table) = change
+                && matches!(ddl.job_type, job_type::RENAME_TABLE | job_type::RENAME_TABLES)
+                && table.table.kind == TableKind::Table
+            {
+                let reason =
+                    "it was renamed from a name that the filter excludes, so its earlier rows are missing";
+                self.add(doubt_about(table, ddl.commit_ts, DoubtCause::RenamedIntoFilter, reason));
+            }
+        }
+    }
+
+    pub(super) fn current(&self) -> Vec<Doubt> {
+        let entries =
+            self.0.iter().filter(|entry| entry.dropped_table.is_none() && entry.doubt.after_job.is_none());
+        let mut doubts: Vec<Doubt> = entries.map(|entry| entry.doubt.clone()).collect();
+        doubts.sort_by(|a, b| (&a.database, &a.table, a.since).cmp(&(&b.database, &b.table, b.since)));
+        doubts
+    }
+
+    pub(super) fn remove(&mut self, name: &str) -> bool {
+        let before = self.0.len();
+        self.0.retain(|entry| {
+            entry.dropped_table.is_some() || entry.doubt.name().to_lowercase() != name.to_lowercase()
+        });
+        self.0.len() < before
+    }
+}

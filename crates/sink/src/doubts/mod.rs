@@ -1,0 +1,107 @@
+//! The tables of a destination that may differ from the source.
+//!
+//! **Invariant:** a doubt is saved before a checkpoint or an intent lets a later run pass its cause.
+
+mod list;
+mod store;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use binlog_catalog::Ddl;
+use binlog_types::{ClusterId, Doubt, DoubtCause};
+
+use self::list::List;
+pub(crate) use self::store::Place;
+use crate::{Destination, Error, ErrorLocation};
+
+/// The tables in doubt. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub struct Doubts(Arc<Shared>);
+
+#[derive(Debug, Default)]
+struct Shared {
+    list: Mutex<List>,
+    omissions: Mutex<BTreeSet<String>>,
+    /// Where the list is saved, and the list that is there. `None`: it is only in memory.
+    saved: tokio::sync::Mutex<Option<(Place, List)>>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Doubts {
+    /// Reads the doubts that an earlier run has saved. From now on, [`Doubts::save`] writes to the same place.
+    pub(crate) async fn open(&self, place: Place) -> Result<(), Error> {
+        let list = Box::pin(place.read()).await?;
+        lock(&self.0.list).clone_from(&list);
+        *self.0.saved.lock().await = Some((place, list));
+        Ok(())
+    }
+
+    /// Reads the doubts that another sink has saved with its checkpoint. The result is never saved.
+    ///
+    /// # Errors
+    /// If the destination cannot be read.
+    pub async fn of_checkpoint(
+        destination: &Destination,
+        schema: &str,
+        table: &str,
+        cluster: ClusterId,
+    ) -> Result<Self, Error> {
+        let list = Box::pin(Place::beside(destination, schema, table, cluster).read()).await?;
+        Ok(Doubts(Arc::new(Shared { list: Mutex::new(list), ..Shared::default() })))
+    }
+
+    /// Saves the doubts, if they have changed.
+    ///
+    /// # Errors
+    /// If the destination or the file cannot be written.
+    pub async fn save(&self) -> Result<(), Error> {
+        let Some((place, saved)) = &mut *self.0.saved.lock().await else { return Ok(()) };
+        let changed = Some(lock(&self.0.list)).filter(|list| **list != *saved).map(|list| list.clone());
+        if let Some(list) = changed {
+            Box::pin(place.write(&list)).await?;
+            *saved = list;
+        }
+        Ok(())
+    }
+
+    /// Adds a doubt. A table keeps only the earliest one of each cause.
+    pub fn add(&self, doubt: Doubt) {
+        lock(&self.0.list).add(doubt);
+    }
+
+    pub(crate) fn add_at(&self, location: &ErrorLocation, cause: DoubtCause, reason: String) {
+        let table = if location.table.is_empty() { Doubt::ANY } else { &location.table };
+        self.add(Doubt::new((&location.schema, table), location.commit_ts, cause, reason));
+    }
+
+    /// Follows a DDL that is applied: doubts move with their tables, and end with them.
+    pub fn follow(&self, ddl: &Ddl) {
+        lock(&self.0.list).follow(ddl);
+    }
+
+    /// The doubts about the tables that exist, by name.
+    pub fn list(&self) -> Vec<Doubt> {
+        lock(&self.0.list).current()
+    }
+
+    /// Ends the doubts about a table, named as [`Doubt::name`] does. Returns whether there was one.
+    pub fn trust(&self, name: &str) -> bool {
+        lock(&self.0.list).remove(name)
+    }
+
+    /// Notes that the destination lacks a view, a sequence or a default. No rows depend on these.
+    pub fn add_omission(&self, text: String) {
+        lock(&self.0.omissions).insert(text);
+    }
+
+    /// The omissions of this run.
+    pub fn omissions(&self) -> Vec<String> {
+        lock(&self.0.omissions).iter().cloned().collect()
+    }
+}

@@ -1,0 +1,110 @@
+//! Saves the list of doubts as one JSON text, beside the checkpoint. A destination without doubts has no such table or file.
+
+use std::path::PathBuf;
+
+use binlog_types::ClusterId;
+use serde::{Deserialize, Serialize};
+
+use super::list::List;
+use crate::checkpoint::replace_file;
+use crate::{Destination, Error, Session};
+
+/// The version of the format.
+const VERSION: u32 = 1;
+
+/// Where the doubts of a sink are saved.
+#[derive(Debug)]
+pub(crate) enum Place {
+    File(PathBuf),
+    /// The row of a cluster in a table of the destination.
+    Table {
+        destination: Box<Destination>,
+        schema: String,
+        table: String,
+        cluster: ClusterId,
+    },
+}
+
+#[derive(Serialize, Deserialize)]
+struct Saved<T> {
+    version: u32,
+    doubts: T,
+}
+
+pub(super) fn parse(text: &str) -> Result<List, String> {
+    let saved: Saved<serde_json::Value> = serde_json::from_str(text).map_err(|error| error.to_string())?;
+    if saved.version > VERSION {
+        return Err(format!("a later version of this program has written it, in format {}", saved.version));
+    }
+    serde_json::from_value(saved.doubts).map_err(|error| error.to_string())
+}
+
+impl Place {
+    /// The place for the checkpoint table of this name.
+    pub(crate) fn beside(
+        destination: &Destination,
+        schema: &str,
+        checkpoint_table: &str,
+        cluster: ClusterId,
+    ) -> Self {
+        let (schema, table) = (schema.to_owned(), format!("{checkpoint_table}_doubts"));
+        Place::Table { destination: Box::new(destination.clone()), schema, table, cluster }
+    }
+
+    pub(super) async fn read(&self) -> Result<List, Error> {
+        let text = match self {
+            Place::File(path) => match std::fs::read_to_string(path) {
+                Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
+                text => Some(text.map_err(|error| self.error(error.to_string()))?),
+            },
+            Place::Table { destination, schema, table, cluster } => {
+                let mut session = Session::open(destination).await?;
+                let name = session.quoted_table_name(schema, table);
+                let rows = match session.has_table(schema, table).await? {
+                    true => {
+                        session
+                            .fetch_texts(&format!("SELECT doubts FROM {name} WHERE clusterID = '{cluster}'"))
+                            .await?
+                    }
+                    false => Vec::new(),
+                };
+                session.close().await;
+                rows.into_iter().flatten().flatten().next()
+            }
+        };
+        text.map_or(Ok(List::default()), |text| parse(&text).map_err(|why| self.error(why)))
+    }
+
+    pub(super) async fn write(&self, list: &List) -> Result<(), Error> {
+        let text = serde_json::to_string(&Saved { version: VERSION, doubts: list });
+        let text = text.map_err(|error| self.error(error.to_string()))?;
+        match self {
+            Place::File(path) => {
+                replace_file(path, text.as_bytes()).map_err(|error| self.error(error.to_string()))
+            }
+            Place::Table { destination, schema, table, cluster } => {
+                let mut session = Session::open_with_retry(destination).await?;
+                let (name, text) = (session.quoted_table_name(schema, table), session.text_literal(&text));
+                let charset = if session.is_sqlite() { "" } else { " CHARACTER SET utf8mb4" };
+                for sql in [
+                    format!(
+                        "CREATE TABLE IF NOT EXISTS {name} (clusterID VARCHAR(20) PRIMARY KEY, doubts LONGTEXT NOT NULL){charset}"
+                    ),
+                    format!("REPLACE INTO {name} VALUES ('{cluster}', {text})"),
+                ] {
+                    session.execute_with_retry(&sql).await?;
+                }
+                session.close().await;
+                Ok(())
+            }
+        }
+    }
+
+    fn error(&self, why: String) -> Error {
+        let place = match self {
+            Place::File(path) => path.display().to_string(),
+            Place::Table { schema, table, .. } => format!("the table {schema}.{table}"),
+        };
+        Error::Doubts { place, why }
+    }
+}

@@ -1,0 +1,128 @@
+use binlog_catalog::meta::job_type;
+use binlog_catalog::{ColumnType, SchemaChange, TableBuilder, TableRef};
+use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, TableId};
+
+use super::*;
+
+fn table(id: i64, name: &str) -> TableRef {
+    let table =
+        TableBuilder::new(TableId(id), name, SchemaVersion(1)).column("id", ColumnType::int()).build();
+    TableRef { schema: "d".into(), table: Arc::new(table) }
+}
+
+/// A DDL whose job has its commit_ts as its id.
+fn ddl(commit_ts: u64, changes: Vec<SchemaChange>) -> Ddl {
+    Ddl {
+        start_ts: StartTs::new(commit_ts - 1),
+        commit_ts: CommitTs::new(commit_ts),
+        job_id: JobId(commit_ts as i64),
+        job_type: 0,
+        schema: "d".into(),
+        schema_version: SchemaVersion(1),
+        query: String::new(),
+        user_query: String::new(),
+        zone: None,
+        changes,
+        early_index_drop: false,
+    }
+}
+
+fn doubt(name: &str, cause: DoubtCause) -> Doubt {
+    Doubt::new(("d", name), CommitTs::new(10), cause, "why")
+}
+
+fn doubting(name: &str, cause: DoubtCause) -> Doubts {
+    let doubts = Doubts::default();
+    doubts.add(doubt(name, cause));
+    doubts
+}
+
+fn names(doubts: &Doubts) -> Vec<String> {
+    doubts.list().iter().map(Doubt::name).collect()
+}
+
+fn rename(id: i64, from: &str, to: &str) -> SchemaChange {
+    SchemaChange::RenameTable { before: table(id, from), after: table(id, to) }
+}
+
+#[test]
+fn a_doubt_follows_a_swap_of_names_once() {
+    let doubts = doubting("a", DoubtCause::Import);
+    let swap = ddl(20, vec![rename(1, "a", "b"), rename(2, "b", "a")]);
+    doubts.follow(&swap);
+    assert_eq!(names(&doubts), ["d.b"]);
+    // After a crash, the DDL comes again.
+    doubts.follow(&swap);
+    assert_eq!(names(&doubts), ["d.b"]);
+}
+
+#[test]
+fn a_doubt_ends_with_its_rows_and_returns_with_them() {
+    let truncate = SchemaChange::TruncateTable { before: table(1, "a"), after: table(2, "a") };
+    for loss in [SchemaChange::DropTable(table(1, "a")), truncate.clone()] {
+        let doubts = doubting("a", DoubtCause::Import);
+        doubts.follow(&ddl(20, vec![loss]));
+        assert_eq!(names(&doubts), [""; 0]);
+        doubts.follow(&ddl(30, vec![SchemaChange::RecoverTable(table(1, "back"))]));
+        assert_eq!(names(&doubts), ["d.back"]);
+    }
+    let doubts = doubting("a", DoubtCause::Definition);
+    doubts.follow(&ddl(20, vec![truncate]));
+    assert_eq!(names(&doubts), ["d.a"], "the empty table has the wrong definition, too");
+}
+
+#[test]
+fn an_exchange_spreads_a_doubt() {
+    let doubts = doubting("a", DoubtCause::Value);
+    let exchange = SchemaChange::ExchangePartition { partitioned: table(2, "p"), plain: table(1, "a") };
+    doubts.follow(&ddl(20, vec![exchange]));
+    assert_eq!(names(&doubts), ["d.a", "d.p"]);
+    assert!(doubts.trust("D.P") && !doubts.trust("d.p"));
+    assert_eq!(names(&doubts), ["d.a"]);
+}
+
+#[test]
+fn a_rename_that_arrives_as_a_creation_is_a_doubt() {
+    let (doubts, create) = (Doubts::default(), ddl(20, vec![SchemaChange::CreateTable(table(1, "a"))]));
+    doubts.follow(&create);
+    assert_eq!(names(&doubts), [""; 0]);
+    doubts.follow(&Ddl { job_type: job_type::RENAME_TABLE, ..create });
+    assert_eq!(names(&doubts), ["d.a"]);
+}
+
+#[test]
+fn beyond_the_limit_one_doubt_stands_for_the_rest() {
+    let doubts = Doubts::default();
+    (0..list::MAX_ENTRIES + 3).for_each(|number| doubts.add(doubt(&number.to_string(), DoubtCause::Import)));
+    assert_eq!((doubts.list().len(), names(&doubts)[0].as_str()), (list::MAX_ENTRIES + 1, "*.*"));
+}
+
+#[tokio::test]
+async fn the_frozen_list_is_written_and_read() {
+    let frozen = include_str!("../../../../testdata/formats/doubts-1.json").trim_end();
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("doubts.json");
+    let open = async || {
+        let doubts = Doubts::default();
+        doubts.open(Place::File(path.clone())).await.map(|()| doubts)
+    };
+    let doubts = open().await.unwrap();
+    let mut waiting = doubt("b", DoubtCause::DdlUnderWrites);
+    waiting.after_job = Some(JobId(20));
+    for doubt in [doubt("a", DoubtCause::Import), waiting, doubt("c", DoubtCause::Value)] {
+        doubts.add(doubt);
+    }
+    doubts.follow(&ddl(15, vec![SchemaChange::DropTable(table(3, "c"))]));
+    doubts.save().await.unwrap();
+    assert_eq!(std::fs::read_to_string(&path).unwrap(), frozen);
+
+    let doubts = open().await.unwrap();
+    assert_eq!(doubts.list(), [doubt("a", DoubtCause::Import)]);
+    doubts.follow(&ddl(20, vec![SchemaChange::RecoverTable(table(3, "c"))]));
+    assert_eq!(names(&doubts), ["d.a", "d.b", "d.c"]);
+
+    std::fs::write(&path, frozen.replace("\"import\"", "\"a later cause\"")).unwrap();
+    assert_eq!(open().await.unwrap().list(), [doubt("a", DoubtCause::Other)]);
+    std::fs::write(&path, frozen.replace("\"version\":1", "\"version\":2")).unwrap();
+    assert!(open().await.unwrap_err().to_string().contains("a later version"));
+}

@@ -1,0 +1,29 @@
+//! Reads which tables a server has in its recycle bin.
+
+use sqlx::Row as _;
+
+use crate::ddl::dialect::DbKind;
+use crate::ddl::recycle_bin::{self, BinContents};
+use crate::mysql::session::connection::Connection;
+use crate::mysql::session::server::Server;
+use crate::{Error, RecycleBin};
+
+/// Lists the tables in the recycle bin. Not needed for TiDB, which can recover dropped tables itself.
+pub(crate) async fn open(
+    connection: &mut Connection,
+    server: &Server,
+    policy: RecycleBin,
+) -> Result<BinContents, Error> {
+    if policy == RecycleBin::Off || server.dialect.kind == DbKind::TiDb {
+        return Ok(BinContents::default());
+    }
+    let sql = format!(
+        "SELECT table_name FROM information_schema.tables WHERE table_schema = '{}'",
+        recycle_bin::BIN_SCHEMA
+    );
+    let read_error = Error::cannot("look into the recycle bin");
+    let rows = connection.fetch(&sql).await.map_err(&read_error)?;
+    let names: Vec<String> =
+        rows.iter().map(|row| row.try_get(0)).collect::<Result<_, _>>().map_err(&read_error)?;
+    Ok(BinContents::new(policy, names.iter().map(String::as_str)))
+}

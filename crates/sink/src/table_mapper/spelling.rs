@@ -1,0 +1,50 @@
+//! Spells the names in a DDL as the destination does. TiDB ignores their case, but MySQL and MariaDB on Linux do not.
+
+use binlog_archive::{Statement, Subject, rename_databases};
+use binlog_catalog::sql::tokens;
+
+use crate::sql::literal;
+use crate::sql::names::backtick;
+use crate::{Error, Session};
+
+/// Returns the text with the destination's names for the databases and tables that it has in another case.
+pub(super) async fn respell(session: &mut Session, query: &str) -> Result<String, Error> {
+    if session.is_tidb() || session.is_sqlite() {
+        return Ok(query.to_owned());
+    }
+    let databases = names(session, "SELECT schema_name FROM information_schema.schemata").await?;
+    let mut text = rename_databases(query, |name| other_spelling(&databases, name));
+    let statement = Statement::parse(&text);
+    let is_creation = tokens(statement.text).next().is_some_and(|word| word.is_word("create"));
+    let Subject::Tables(tables) = statement.subject else { return Ok(text) };
+    let mut start = text.find(statement.text).unwrap_or(0);
+    let mut seen = Vec::new();
+    for (database, table) in tables.into_iter().skip(usize::from(is_creation)) {
+        let name = (database.unwrap_or_default(), table.to_lowercase());
+        let sql = format!(
+            "SELECT table_name FROM information_schema.tables WHERE table_schema = {} AND LOWER(table_name) = {}",
+            literal::text(&name.0),
+            literal::text(&name.1)
+        );
+        let found = tokens(&text).find(|word| word.start >= start && word.name().as_ref() == Some(&table));
+        let Some(place) = found.map(|word| word.start..word.end()) else { continue };
+        start = place.start + 1;
+        // A second mention is the new name in a rename.
+        if !seen.contains(&name)
+            && let Some(spelling) = other_spelling(&names(session, &sql).await?, &table)
+        {
+            text.replace_range(place, &backtick(&spelling));
+        }
+        seen.push(name);
+    }
+    Ok(text)
+}
+
+async fn names(session: &mut Session, sql: &str) -> Result<Vec<String>, Error> {
+    Ok(session.fetch_texts(sql).await?.into_iter().flatten().flatten().collect())
+}
+
+fn other_spelling(known: &[String], name: &str) -> Option<String> {
+    let other = known.iter().find(|known| known.to_lowercase() == name.to_lowercase())?;
+    known.iter().all(|known| known != name).then(|| other.clone())
+}
