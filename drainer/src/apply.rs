@@ -1,5 +1,6 @@
 //! Passes events to the sink, which writes them to the destination, and saves the checkpoint.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ use binlog_catalog::Event;
 use binlog_pull::EventBatch;
 use binlog_secondary::Decoded;
 use binlog_sink::{Checkpoint, Sink, Ticket};
-use binlog_types::{CommitTs, SchemaVersion};
+use binlog_types::{CommitTs, Doubt, DoubtCause, SchemaVersion};
 use prometheus::HistogramTimer;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -49,6 +50,8 @@ pub(crate) struct Applier {
     is_mid_transaction: bool,
     /// Receives the position from which a new drainer starts.
     start_position: mpsc::Receiver<CommitTs>,
+    /// The missing binlogs that this run has made a doubt of.
+    doubted: HashSet<String>,
 }
 
 impl Applier {
@@ -68,6 +71,7 @@ impl Applier {
             saved_at: Instant::now(),
             is_mid_transaction: false,
             start_position,
+            doubted: HashSet::new(),
         }
     }
 
@@ -146,6 +150,7 @@ impl Applier {
         let mut events: Vec<Event> = Vec::new();
         for batch in &mut batches {
             events.append(&mut batch.events);
+            self.sink.add_remarks(std::mem::take(&mut batch.remarks));
             self.context.metrics.skipped_events.inc_by(batch.skipped_count);
         }
         let Some(last_batch) = batches.last() else { return Ok(()) };
@@ -238,10 +243,26 @@ impl Applier {
         Ok(())
     }
 
+    /// Puts all tables in doubt if the drainer passes missing binlogs above `saved`, because an operator has accepted that.
+    fn doubt_missing_binlogs(&mut self, saved: CommitTs) {
+        let state = &self.context.reader_state;
+        let gaps = state.accepted_gaps().into_iter().filter(|gap| gap.gap.range.through > saved);
+        let gaps = gaps.map(|gap| (gap.gap.range.after, format!("an operator has accepted the gap {gap}")));
+        let stores = state.accepted_stores().into_iter().map(|(pump, watermark)| {
+            (watermark, format!("an operator has accepted that pump {pump} has lost its store"))
+        });
+        for (since, reason) in gaps.chain(stores) {
+            if self.doubted.insert(reason.clone()) {
+                self.sink.doubts().add(Doubt::about_all(since, DoubtCause::Gap, reason));
+            }
+        }
+    }
+
     async fn save_checkpoint(&mut self, consistent: bool) -> Result<(), Error> {
         self.context.set_destination_busy(true);
         let mut checkpoint = Checkpoint { consistent, ..self.position.applied() };
         let after = self.position.saved_through();
+        self.doubt_missing_binlogs(after);
         if let Some(relay) = &mut self.relay {
             checkpoint = relay.run(move |log| log.prepare_checkpoint(after, checkpoint)).await?;
         }

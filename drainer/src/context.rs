@@ -1,18 +1,20 @@
 //! The state that all tasks of a running drainer share.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use binlog_cluster::RunningNode;
 use binlog_monitor::{Disk, Sample};
 use binlog_pull::{Member, SkippedCommits, StreamStatus};
-use binlog_types::{ClockHandle, CommitTs, Ts};
+use binlog_sink::Doubts;
+use binlog_types::{ClockHandle, CommitTs, Doubt, Ts};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::Error;
 use crate::cluster::Cluster;
 use crate::metrics::Metrics;
 use crate::reader_state::ReaderStateFile;
@@ -48,6 +50,8 @@ pub(crate) struct Context {
     pub(crate) members_valid_until: watch::Sender<Instant>,
     /// The commit_ts values to skip: those in `ignore-txn-commit-ts`, and those that operators added at run time.
     pub(crate) skipped_commits: SkippedCommits,
+    /// The sink's tables in doubt, once it is open.
+    pub(crate) doubts: OnceLock<Doubts>,
     /// The last saved checkpoint. 0: none yet.
     checkpoint: AtomicU64,
     /// The position at which this run started. Used until a checkpoint is saved. 0: not known yet, or the present.
@@ -90,6 +94,7 @@ impl Context {
             discovery_requests,
             members_valid_until: watch::Sender::new(Instant::now()),
             skipped_commits,
+            doubts: OnceLock::new(),
             checkpoint: AtomicU64::new(0),
             start_position: AtomicU64::new(0),
             applied_through: AtomicU64::new(0),
@@ -175,6 +180,34 @@ impl Context {
         self.reader_state.add_skip(commit_ts, self.clock.unix_millis())?;
         self.skipped_commits.add(commit_ts);
         Ok(())
+    }
+
+    /// Takes the orders to skip that binlogctl has left in the registry while this drainer did not run.
+    pub(crate) async fn take_ordered_skips(&self) -> Result<(), Error> {
+        let (registry, id) = (&self.cluster.registry, self.node.id());
+        let orders = registry.ordered_skips(id).await.map_err(Error::cluster("read the orders to skip"))?;
+        if orders.is_empty() {
+            return Ok(());
+        }
+        for commit_ts in orders.iter().filter(|commit_ts| **commit_ts > self.checkpoint()) {
+            self.skip(*commit_ts).map_err(Error::Config)?;
+        }
+        registry.remove_skips(id, orders).await.map_err(Error::cluster("remove the orders to skip"))
+    }
+
+    pub(crate) fn tables_in_doubt(&self) -> Vec<Doubt> {
+        self.doubts.get().map(Doubts::list).unwrap_or_default()
+    }
+
+    /// Ends the doubts about a table, now and after restarts.
+    ///
+    /// # Errors
+    /// A text for the operator.
+    pub(crate) async fn trust(&self, table: &str) -> Result<(), String> {
+        let doubts = self.doubts.get().filter(|doubts| doubts.trust(table));
+        let doubts = doubts
+            .ok_or_else(|| format!("{table} is not in doubt; GET /status lists the tables that are"))?;
+        doubts.save().await.map_err(|error| error.to_string())
     }
 
     pub(crate) fn note_applied(&self) {

@@ -3,6 +3,7 @@
 
 use binlog_catalog::sql::{TokenKind, tokens};
 use binlog_catalog::{ChangeKind, Ddl, Event, SchemaChange, TableRef};
+use binlog_sink::ChangeFilter;
 use regex::{Regex, RegexBuilder};
 
 use crate::config::{FilterRule, MigrateRule};
@@ -53,6 +54,12 @@ const KNOWN_EVENTS: [&str; 29] = [
     "drop table partition",
     "truncate table partition",
 ];
+
+impl ChangeFilter for EventRules {
+    fn leaves_out_changes(&self, database: &str, table: &str) -> bool {
+        ["insert", "update", "delete"].iter().any(|kind| self.ignores(database, table, kind, false, ""))
+    }
+}
 
 impl EventRules {
     /// Creates the rules. Combines each table rule with the filter rules that it refers to.

@@ -40,7 +40,7 @@ pub(crate) async fn run(
 }
 
 async fn fetch(
-    context: &Context,
+    context: &Arc<Context>,
     checkpoint: Option<Checkpoint>,
     new_members: &mut mpsc::Receiver<NewMembers>,
     start_sender: mpsc::Sender<CommitTs>,
@@ -58,6 +58,7 @@ async fn fetch(
             }
         }
     };
+    tokio::spawn(crate::imports::watch(Arc::clone(context), after));
     // A start at the present enters the registry only as a saved checkpoint. See `registrar::check_first_start`.
     if context.settings.initial_commit_ts.is_some() {
         context.set_start_position(after);

@@ -9,7 +9,7 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, put};
 use binlog_cluster::Action;
-use binlog_types::SourceGap;
+use binlog_types::{CommitTs, DoubtCause, SourceGap};
 use serde::Serialize;
 
 use crate::context::Context;
@@ -28,7 +28,8 @@ pub(crate) fn router(context: ArcContext) -> Router {
         .route("/status", get(status))
         .route("/commit_ts", get(commit_ts))
         .route("/state/{node}/{action}", put(state));
-    let guarded_routes = Router::new().route("/skip/{commit_ts}", put(skip));
+    let guarded_routes =
+        Router::new().route("/skip/{commit_ts}", put(skip)).route("/trust/{table}", put(trust));
     Router::new()
         .route("/metrics", get(metrics))
         .merge(binlog_monitor::assets())
@@ -64,6 +65,17 @@ struct Status {
     accepted_gaps: Vec<SourceGap>,
     /// Transactions that operators have skipped with `PUT /skip/…`.
     skips: Vec<crate::reader_state::SkippedCommit>,
+    /// The tables that may differ from the source.
+    tables_in_doubt: Vec<TableInDoubt>,
+}
+
+#[derive(Debug, Serialize)]
+struct TableInDoubt {
+    /// `DATABASE.TABLE`.
+    table: String,
+    since: CommitTs,
+    cause: DoubtCause,
+    reason: String,
 }
 
 async fn status(State(context): State<ArcContext>) -> Response {
@@ -85,6 +97,16 @@ async fn status(State(context): State<ArcContext>) -> Response {
         unreachable,
         accepted_gaps: context.reader_state.accepted_gaps(),
         skips: context.reader_state.skips(),
+        tables_in_doubt: context
+            .tables_in_doubt()
+            .into_iter()
+            .map(|doubt| TableInDoubt {
+                table: doubt.name(),
+                since: doubt.since,
+                cause: doubt.cause,
+                reason: doubt.reason,
+            })
+            .collect(),
     };
     json_response(serde_json::to_string(&status))
 }
@@ -121,7 +143,7 @@ async fn state(State(context): State<ArcContext>, Path((node, action)): Path<(St
 
 async fn skip(State(context): State<ArcContext>, Path(commit_ts): Path<String>) -> Response {
     let result = match commit_ts.parse() {
-        Ok(commit_ts) => context.skip(binlog_types::CommitTs::new(commit_ts)),
+        Ok(commit_ts) => context.skip(CommitTs::new(commit_ts)),
         Err(_) => Err(format!("{commit_ts:?} is not a commit_ts")),
     };
     let (message, code) = match result {
@@ -136,6 +158,17 @@ async fn skip(State(context): State<ArcContext>, Path(commit_ts): Path<String>) 
             tracing::warn!(%message, "cannot skip a transaction or DDL");
             (message, FAILURE)
         }
+    };
+    json_response(serde_json::to_string_pretty(&Reply::<()> { message, code, data: None }))
+}
+
+async fn trust(State(context): State<ArcContext>, Path(table): Path<String>) -> Response {
+    let (message, code) = match context.trust(&table).await {
+        Ok(()) => {
+            tracing::warn!(table, "an operator has ended the doubt about a table");
+            (format!("{table} is no longer in doubt"), SUCCESS)
+        }
+        Err(message) => (message, FAILURE),
     };
     json_response(serde_json::to_string_pretty(&Reply::<()> { message, code, data: None }))
 }

@@ -26,10 +26,12 @@ mod error;
 mod event_filter;
 mod event_rules;
 mod fetch;
+mod first_start;
 mod flags;
 #[cfg(test)]
 mod fuzz;
 mod http;
+mod imports;
 mod kafka;
 mod metrics;
 mod position;

@@ -67,6 +67,7 @@ pub(crate) fn current(context: &Context) -> Report {
             sources: sources.collect(),
             gaps: context.reader_state.accepted_gaps().into_iter().collect(),
             skips: context.reader_state.skips().len(),
+            doubts: context.tables_in_doubt(),
         }),
     }
 }

@@ -22,7 +22,7 @@ use crate::metrics::Metrics;
 use crate::reader_state::ReaderStateFile;
 use crate::relay::{self, Blocking, run_blocking};
 use crate::settings::Settings;
-use crate::{Config, Error, action_log, fetch, kafka, pump_discovery, registrar, report, serve};
+use crate::{Config, Error, action_log, fetch, first_start, kafka, pump_discovery, registrar, report, serve};
 
 /// How many decoded batches may wait between the fetching and the applying task. The memory budget limits
 /// them, too.
@@ -403,13 +403,21 @@ async fn open_sink(context: &Context) -> Result<OpenSink, Error> {
             Sink::open_topic(kafka::of_cluster(topic.as_ref().clone(), cluster.id), &options).await
         }
     };
-    let sink = sink.map_err(Error::DestinationUnavailable)?;
-    let checkpoint = sink.checkpoint().await.map_err(Error::DestinationUnavailable)?;
-    if let Some(checkpoint) = &checkpoint {
-        context.set_checkpoint(checkpoint.commit_ts);
-    } else if settings.initial_commit_ts.is_none() && matches!(settings.destination, Output::Database(_)) {
-        registrar::check_first_start(context).await?;
+    let mut sink = sink.map_err(Error::DestinationUnavailable)?;
+    context.doubts.get_or_init(|| sink.doubts().clone());
+    let mut checkpoint = sink.checkpoint().await.map_err(Error::DestinationUnavailable)?;
+    match (checkpoint, settings.initial_commit_ts, &settings.destination) {
+        (Some(Checkpoint { commit_ts, .. }), Some(initial), _) => {
+            tracing::info!(checkpoint = %commit_ts, %initial, "initial-commit-ts is ignored, because there is a checkpoint");
+        }
+        (None, None, Output::Database(database)) => {
+            registrar::check_first_start(context).await?;
+            checkpoint = Box::pin(first_start::continue_restore(&mut sink, database, cluster.id)).await?;
+        }
+        _ => {}
     }
+    checkpoint.inspect(|checkpoint| context.set_checkpoint(checkpoint.commit_ts));
+    context.take_ordered_skips().await?;
     let relay = open_relay(context, checkpoint).await?;
     // Register before looking for pumps. Then a pump that starts in between finds this drainer and notifies
     // it.

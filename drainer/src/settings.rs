@@ -75,6 +75,7 @@ impl Settings {
             late_rows: false,
             recycle_bin: self.recycle_bin.clone(),
             source_compares_bytes,
+            change_filter: Some(std::sync::Arc::new(self.event_filter.event_rules.clone())),
         }
     }
 }

@@ -114,6 +114,17 @@ groups:
             reason. Take a full backup now. Then repair the drainers' destinations, and start the drainers with the
             -accept-gap that their error names.
 
+      - alert: BinlogTableInDoubt
+        expr: max by (cluster_id, node_id) (last_over_time(binlog_drainer_tables_in_doubt[10m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: >-
+            {{ $value }} tables of drainer {{ $labels.node_id }} of cluster {{ $labels.cluster_id }} may differ from the
+            source.
+          description: >-
+            http://DRAINER/ names the tables and the reasons. Copy each table from the source again, and run binlogctl
+            trust.
+
       # The room must shrink in two periods in a row, so one large file does not count. The lowest value of each hour is
       # compared, because GC frees space once an hour. The shorter periods find a disk that ends within two hours.
       - alert: BinlogDiskEnds

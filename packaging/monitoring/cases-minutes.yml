@@ -141,3 +141,18 @@ tests:
       - eval_time: 1h
         expr: group by (node_id) (last_over_time(ALERTS{alertname="BinlogDiskEnds",alertstate="firing"}[1h]))
         exp_samples: [{ labels: '{node_id="full"}', value: 1 }, { labels: '{node_id="fast"}', value: 1 }]
+
+  - name: a table is in doubt until it is trusted
+    interval: 1m
+    input_series:
+      - series: 'binlog_drainer_tables_in_doubt{cluster_id="1",node_id="doubts",job="binlog",instance="a"}'
+        values: 0x2 1x2 stale _ 1x2 0x5
+      - series: 'binlog_drainer_tables_in_doubt{cluster_id="1",node_id="equal",job="binlog",instance="b"}'
+        values: 0x20
+    promql_expr_test:
+      - eval_time: 7m
+        expr: group by (node_id) (ALERTS{alertname="BinlogTableInDoubt",alertstate="firing"})
+        exp_samples: [{ labels: '{node_id="doubts"}', value: 1 }]
+      - eval_time: 13m
+        expr: group by (node_id) (ALERTS{alertname="BinlogTableInDoubt",alertstate="firing"})
+        exp_samples: []

@@ -232,6 +232,19 @@ pub struct DrainerStatus {
     pub accepted_gaps: Vec<SourceGap>,
     /// The transactions that it has skipped on an operator's order.
     pub skips: Vec<IgnoredAny>,
+    /// The tables of its destination that may differ from the source. A table appears once for each cause.
+    pub tables_in_doubt: Vec<TableInDoubt>,
+}
+
+/// A table that may differ from the source.
+#[derive(Clone, Debug, Deserialize)]
+pub struct TableInDoubt {
+    /// `DATABASE.TABLE`.
+    pub table: String,
+    /// The kind of the reason.
+    pub cause: binlog_types::DoubtCause,
+    /// What happened.
+    pub reason: String,
 }
 
 /// A TiDB server.

@@ -2,8 +2,10 @@
 //!
 //! Each has the labels `cluster_id`, `kind` and `node_id`, so the rules work with any scrape configuration.
 
+use std::collections::BTreeSet;
+
 use binlog_cluster::{NodeKind, NodeState};
-use binlog_types::{CommitTs, NodeId};
+use binlog_types::{CommitTs, Doubt, NodeId};
 use prometheus::{GaugeVec, Opts, Registry, TextEncoder};
 
 use crate::{PumpReport, Report, Role};
@@ -37,6 +39,13 @@ impl Report {
         if let Role::Pump(pump) = &self.role {
             pump.peers.iter().for_each(|peer| add_position(peer.kind, &peer.id, peer.state, peer.position));
             gauges.add_pump(pump)?;
+        }
+        if let Role::Drainer(drainer) = &self.role {
+            let help =
+                "The tables of the destination that may differ from the source. GET /status names them.";
+            let tables: BTreeSet<String> = drainer.doubts.iter().map(Doubt::name).collect();
+            let family = gauges.family("binlog_drainer_tables_in_doubt", help, &["kind", "node_id"])?;
+            family.with_label_values(&["drainer", self.id.as_str()]).set(tables.len() as f64);
         }
         TextEncoder::new().encode_to_string(&gauges.registry.gather())
     }

@@ -97,6 +97,15 @@ impl Report {
         ];
         html! {
             (self.cards(self.position_facts("Checkpoint").into(), "Destination", destination))
+            @if !drainer.doubts.is_empty() {
+                h2 { "Tables in doubt" }
+                table {
+                    tr { th { "Table" } th { "Since" } th { "Reason" } }
+                    @for doubt in &drainer.doubts {
+                        tr { td { (doubt.name()) } td { (time(doubt.since)) } td { (doubt.reason) } }
+                    }
+                }
+            }
             (gap_table("Accepted gaps", &drainer.gaps))
             h2 { "Pumps" }
             @if drainer.sources.is_empty() { p.dim { "None." } } @else {

@@ -116,6 +116,8 @@ pub struct DrainerReport {
     pub gaps: GapList,
     /// How many transactions and DDLs operators have told it to skip.
     pub skips: usize,
+    /// The tables of its destination that may differ from the source.
+    pub doubts: Vec<binlog_types::Doubt>,
 }
 
 /// A pump, as a drainer sees it.

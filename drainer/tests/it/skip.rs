@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use binlog_catalog::encode::{insert_row, prewrite_value};
 use binlog_proto::PrewriteBody;
 use binlog_testkit::Client;
-use binlog_types::{CommitTs, SchemaVersion};
+use binlog_types::{CommitTs, NodeId, SchemaVersion};
 
 use crate::large::{row, schema, table};
 use crate::replicate::http;
@@ -19,21 +19,27 @@ async fn until(what: &str, mut done: impl AsyncFnMut() -> bool) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn what_is_waited_for_is_named_and_what_is_not_wanted_is_left_out() {
-    let site = Site::new();
-    let (first, second) = (table(10, "k", 2, true), table(11, "b", 3, false));
-    let rows = |id| {
-        let change = insert_row(&first, 0, &row(id, "a")).unwrap();
-        let value = prewrite_value(SchemaVersion(2), vec![(first.id, vec![change])]);
-        PrewriteBody { prewrite_value: Some(value), ..PrewriteBody::default() }
-    };
-    let ddl = |job| PrewriteBody {
+/// Inserts a row into the table `k`.
+fn rows(id: i64) -> PrewriteBody {
+    let table = table(10, "k", 2, true);
+    let change = insert_row(&table, 0, &row(id, "a")).unwrap();
+    let value = prewrite_value(SchemaVersion(2), vec![(table.id, vec![change])]);
+    PrewriteBody { prewrite_value: Some(value), ..PrewriteBody::default() }
+}
+
+fn ddl(job: i64) -> PrewriteBody {
+    PrewriteBody {
         ddl_query: Some("…".into()),
         ddl_job_id: job,
         ddl_schema_state: 5,
         ..PrewriteBody::default()
-    };
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_is_waited_for_is_named_and_what_is_not_wanted_is_left_out() {
+    let site = Site::new();
+    let (first, second) = (table(10, "k", 2, true), table(11, "b", 3, false));
     let pump = site.pump("pump").await;
     let mut client = Client::connect(&pump.addr().to_string()).await;
     client.put_schema(schema(&[&first]), 2).await;
@@ -73,5 +79,44 @@ async fn what_is_waited_for_is_named_and_what_is_not_wanted_is_left_out() {
     assert!(status.contains(&format!("\"Skips\":[{{\"commit_ts\":{unwanted},")), "{status}");
     drainer.stop().await;
     assert_eq!(registry.actions().await.unwrap().len(), 1, "each skip is logged once");
+    pump.run_until(async {}).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_order_for_a_stopped_drainer_leaves_the_table_in_doubt_until_it_is_trusted() {
+    let site = Site::new();
+    let pump = site.pump("pump").await;
+    let mut client = Client::connect(&pump.addr().to_string()).await;
+    client.put_schema(schema(&[&table(10, "k", 2, true)]), 2).await;
+    client.commit(ddl(100)).await;
+    let (unwanted, last) = (client.commit(rows(1)).await, client.commit(rows(2)).await);
+    let (registry, id) = (site.cluster().registry(), NodeId::new("drainer-1").unwrap());
+    registry.order_skip(&id, CommitTs::new(unwanted)).await.unwrap();
+
+    let drainer = site.drainer().await;
+    until("it does not go on", async || site.checkpoint().await.raw() >= last).await;
+    drainer.crash().await;
+    assert_eq!(site.digest("d.k").await.rows, 1);
+    assert!(registry.ordered_skips(&id).await.unwrap().is_empty());
+
+    let drainer = site.drainer().await;
+    let listed = format!(r#""TablesInDoubt":[{{"table":"d.k","since":{unwanted},"cause":"skip""#);
+    until("it has no doubt", async || http(&drainer.addr, "GET /status").await.contains(&listed)).await;
+    let metrics = http(&drainer.addr, "GET /metrics").await;
+    assert!(
+        metrics
+            .lines()
+            .any(|line| line.starts_with("binlog_drainer_tables_in_doubt{") && line.ends_with(" 1")),
+        "{metrics}"
+    );
+    assert!(http(&drainer.addr, "PUT /trust/d.other").await.contains("is not in doubt"));
+    assert!(http(&drainer.addr, "PUT /trust/d.k").await.contains("is no longer in doubt"));
+    drainer.crash().await;
+
+    let (drainer, last) = (site.drainer().await, client.commit(rows(3)).await);
+    until("it does not go on", async || site.checkpoint().await.raw() >= last).await;
+    let status = http(&drainer.addr, "GET /status").await;
+    assert!(status.contains(r#""TablesInDoubt":[]"#), "{status}");
+    drainer.stop().await;
     pump.run_until(async {}).await.unwrap();
 }

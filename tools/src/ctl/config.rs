@@ -45,7 +45,8 @@ pub const PROGRAM: Program = Program {
             "Correct the state in the registry, for example of a node that was killed.",
         ),
         ("doctor", "Check the cluster, and say what to do. Exit code 1: warnings. 2: problems."),
-        ("skip", "Let a drainer skip one transaction or DDL."),
+        ("skip", "Let a drainer skip one transaction or DDL. A stopped one does so at its next start."),
+        ("trust", "Tell a drainer that a table in doubt equals the source again."),
         ("hold", "Keep all binlogs and TiKV's old versions for the time -for."),
         ("release", "End your hold."),
         ("actions", "Show who changed the cluster with these commands, and what drainers left out."),
@@ -90,6 +91,7 @@ const COMMAND: Group = Group::new(
             "For offline-pump: do not wait for drainers. They lose the binlogs that they have not read. For release: also end the holds of others.",
         ),
         Flag::text("commit-ts", "COMMIT_TS", "For skip: the transaction or DDL."),
+        Flag::text("table", "DB.TABLE", "For trust: the table, as the doctor names it."),
         Flag::text("for", "DURATION", "For hold: how long it lasts.").default("24h"),
         Flag::switch(
             "pause-drainers",
@@ -118,7 +120,7 @@ const COMMAND: Group = Group::new(
         Flag::text(
             "http-token-file",
             "FILE",
-            "For skip, -force and doctor from another machine: the token in the node's http-token-file.",
+            "For skip, trust, -force and doctor from another machine: the token in the node's http-token-file.",
         ),
     ],
 );
@@ -144,6 +146,7 @@ pub struct Config {
     pub(crate) pd_urls: Vec<String>,
     pub(crate) cluster_dir: String,
     pub(crate) commit_ts: String,
+    pub(crate) table: String,
     #[serde(rename = "for")]
     pub(crate) hold_length: String,
     pub(crate) pause_drainers: bool,
@@ -170,6 +173,7 @@ impl Default for Config {
             pd_urls: Vec::new(),
             cluster_dir: empty(),
             commit_ts: empty(),
+            table: empty(),
             hold_length: "24h".to_owned(),
             pause_drainers: false,
             data_dir: empty(),

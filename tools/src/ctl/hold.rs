@@ -109,8 +109,12 @@ pub(super) async fn hold(
             Err(error) => report.failures.push(format!("TiKV deletes old versions as usual: {error}")),
         }
     }
+    let mut source = cluster_flags(config);
     match registry.list_readable(NodeKind::Pump).await {
         Ok(pumps) => {
+            if pumps.iter().all(|pump| pump.state == NodeState::Offline) {
+                source = source.replacen("-from pd://", "-from tikv://", 1);
+            }
             let deaf = pumps.iter().filter(|pump| pump.state != NodeState::Offline && pump.owner().is_none());
             report.failures.extend(deaf.map(|pump| {
                 format!(
@@ -124,7 +128,7 @@ pub(super) async fn hold(
     let accident = local_time(now.minus_millis(LIKELY_AGE_MILLIS));
     report.next_steps = vec![
         "Next, find the moment of the accident:".to_owned(),
-        format!("  reparo activity {} -start {accident}", cluster_flags(config)),
+        format!("  reparo activity {source} -start {accident}"),
         "When you have recovered everything, end the hold:".to_owned(),
         format!("  binlogctl release {}", cluster_flags(config)),
     ];
@@ -170,7 +174,10 @@ pub(super) async fn release(
         report.done.push("Pumps delete old binlogs again.".to_owned());
     }
     match release_old_versions(config, &hold, now).await {
-        Ok(true) => report.done.push("TiKV deletes old versions again.".to_owned()),
+        Ok(true) => report.done.push(
+            "TiKV deletes old versions again. After `reparo -from tikv://`, it still waits 30 minutes."
+                .to_owned(),
+        ),
         Ok(false) => {}
         Err(error) => {
             report.failures.push(format!("TiKV keeps old versions until the end of the hold: {error:#}"));

@@ -37,7 +37,7 @@ pub async fn run(config: &Config, clock: &ClockHandle) -> anyhow::Result<()> {
         }
         "encrypt" => encrypt::run(&config.text),
         "update-pump" | "update-drainer" | "pause-pump" | "pause-drainer" | "offline-pump"
-        | "offline-drainer" | "skip" | "hold" | "release" => {
+        | "offline-drainer" | "skip" | "trust" | "hold" | "release" => {
             if config.cmd == "hold" {
                 // Validate `-for` first, so that an invalid command does not reach the action log.
                 hold::length(config)?;
@@ -60,6 +60,7 @@ async fn change_cluster(registry: &Registry, config: &Config, clock: &ClockHandl
         "offline-pump" => nodes::act(registry, NodeKind::Pump, config, "close").await,
         "offline-drainer" => nodes::act(registry, NodeKind::Drainer, config, "close").await,
         "skip" => nodes::skip(registry, config).await,
+        "trust" => nodes::trust(registry, config).await,
         "hold" => hold::hold(registry, config, clock).await?.print(),
         "release" => hold::release(registry, config, clock).await?.print(),
         other => bail!("cmd {other} not supported"),

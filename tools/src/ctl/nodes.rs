@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
 use binlog_cluster::{NodeKind, NodeState, NodeStatus, PdClient, Registry, capture_service};
 use binlog_health::{HttpClient, silent_for};
-use binlog_types::{ClockHandle, NodeId, Ts};
+use binlog_types::{ClockHandle, CommitTs, NodeId, Ts};
 use hyper::Method;
 use serde::Deserialize;
 
@@ -116,7 +116,37 @@ pub(super) async fn skip(registry: &Registry, config: &Config) -> anyhow::Result
         .parse()
         .with_context(|| format!("-commit-ts {:?} is not a commit_ts", config.commit_ts))?;
     let node = find(registry, NodeKind::Drainer, &config.node_id).await?;
-    let message = put(config, &node, &format!("/skip/{commit_ts}")).await?;
+    // A drainer that an error has stopped is paused. One that was killed is still online, but nothing listens at its port.
+    let is_running = node.state == NodeState::Online && !refuses_connections(&node.host).await;
+    let message = if is_running {
+        put(config, &node, &format!("/skip/{commit_ts}")).await?
+    } else {
+        let checkpoint = node.max_commit_ts.unsigned_abs();
+        ensure!(
+            commit_ts > checkpoint,
+            "cannot skip commit_ts {commit_ts}: the checkpoint is {checkpoint}, so it is already applied"
+        );
+        registry.order_skip(&node.node_id, CommitTs::new(commit_ts)).await?;
+        format!(
+            "the drainer does not run. After its next start, it will skip the transaction or DDL at {commit_ts}"
+        )
+    };
+    tracing::info!(NodeID = %node.node_id, "{message}");
+    Ok(())
+}
+
+async fn refuses_connections(host: &str) -> bool {
+    let connected = tokio::time::timeout(ANSWER_WITHIN, tokio::net::TcpStream::connect(host)).await;
+    matches!(connected, Ok(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused)
+}
+
+/// Tells a drainer that the table of `-table` is no longer in doubt.
+pub(super) async fn trust(registry: &Registry, config: &Config) -> anyhow::Result<()> {
+    ensure!(config.table.contains('.'), "name the table as the doctor does: -table DB.TABLE");
+    let node = find(registry, NodeKind::Drainer, &config.node_id).await?;
+    let name = binlog_cli::split_name(&config.table, '.').join(".");
+    let escaped: String = name.bytes().map(|byte| format!("%{byte:02X}")).collect();
+    let message = put(config, &node, &format!("/trust/{escaped}")).await?;
     tracing::info!(NodeID = %node.node_id, "{message}");
     Ok(())
 }

@@ -177,6 +177,9 @@ fn destination(node: &Node<Drainer>) -> Markup {
             (counted(status.accepted_gaps.len(), "gap"), counted(status.skips.len(), "transaction"));
         lines.push(("Skipped", html! { (gaps) ", " (skips) }));
     }
+    for doubt in status.iter().flat_map(|status| &status.tables_in_doubt).take(5) {
+        lines.push(("In doubt", html! { span title=(doubt.reason) { (doubt.table) } }));
+    }
     html! {
         div.card {
             @match status.map(|status| &status.destination).filter(|name| !name.is_empty()) {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use binlog_cluster::{NodeKind, NodeState};
-use binlog_types::CommitTs;
+use binlog_types::{CommitTs, DoubtCause};
 
 use super::server::{check_node, offline_command};
 use crate::finding::Findings;
@@ -24,7 +24,9 @@ pub(super) fn check(state: &State, node: &Node<Drainer>, findings: &mut Findings
     let lag = node.position().map(|checkpoint| state.age(checkpoint.ts()));
     if node.entry.state == NodeState::Paused {
         let behind = lag.map(|lag| format!(", and {} behind", duration_text(lag))).unwrap_or_default();
-        let advice = format!("If an error has stopped it, its log says why. Start it again. {if_gone}");
+        let advice = format!(
+            "If an error has stopped it, its log says why, and `binlogctl skip` lets it pass that commit_ts. Start it again. {if_gone}"
+        );
         let severity = if lag > Some(LAG_PROBLEM) { Problem } else { Warning };
         findings.add(severity, "paused", format!("It is paused{behind}."), advice);
     } else if let (Some(drainer), Some(lag)) = (drainer, lag.filter(|lag| *lag > LAG_WARNING)) {
@@ -39,7 +41,10 @@ pub(super) fn check(state: &State, node: &Node<Drainer>, findings: &mut Findings
         check_retention(state, checkpoint, &if_gone, findings);
     }
     match drainer.map(|drainer| &drainer.status) {
-        Some(Some(status)) => check_status(state, status, findings),
+        Some(Some(status)) => {
+            check_status(state, status, findings);
+            check_doubts(node.entry.node_id.as_str(), status, findings);
+        }
         Some(None) => findings.add(
             Note,
             "not-checked",
@@ -78,6 +83,27 @@ fn check_retention(state: &State, checkpoint: CommitTs, if_gone: &str, findings:
     let (lag, retention) = (duration_text(lag), duration_text(retention));
     let text = format!("It holds GC back: pumps keep {lag} of binlogs for it, instead of {retention}.{end}");
     findings.add(Warning, "holds-gc", text, format!("Let it catch up. {if_gone}"));
+}
+
+/// Names the tables in doubt. Those that an operator has caused are only a note.
+fn check_doubts(drainer: &str, status: &DrainerStatus, findings: &mut Findings<'_>) {
+    const MAX_NAMED: usize = 10;
+    let mut doubts: Vec<_> = status.tables_in_doubt.iter().collect();
+    doubts.sort_by_key(|doubt| matches!(doubt.cause, DoubtCause::Skip | DoubtCause::Gap));
+    let Some(first) = doubts.first() else { return };
+    let severity = if matches!(first.cause, DoubtCause::Skip | DoubtCause::Gap) { Note } else { Problem };
+    let mut named: Vec<String> =
+        doubts.iter().take(MAX_NAMED).map(|doubt| format!("{} ({})", doubt.table, doubt.reason)).collect();
+    named.extend((doubts.len() > MAX_NAMED).then(|| format!("and {} more", doubts.len() - MAX_NAMED)));
+    let advice = format!(
+        "Copy each table from the source again. Then run `binlogctl trust -node-id {drainer} -table DB.TABLE`."
+    );
+    findings.add(
+        severity,
+        "in-doubt",
+        format!("These tables may differ from the source: {}.", named.join("; ")),
+        advice,
+    );
 }
 
 fn check_status(state: &State, status: &DrainerStatus, findings: &mut Findings<'_>) {

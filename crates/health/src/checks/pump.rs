@@ -114,13 +114,18 @@ fn check_gaps(state: &State, pump: &Pump, findings: &mut Findings<'_>) {
     let replica_has = |gap: &&Gap| state.captures() && ranges.iter().any(|range| range.covers(gap.range));
     let gaps: Vec<&Gap> = pump.open_gaps().filter(|gap| !replica_has(gap)).collect();
     let Some(Gap { range, reason }) = gaps.iter().max_by_key(|gap| gap.range.through) else { return };
-    let (after, through) = (time_text(range.after.ts()), time_text(range.through.ts()));
+    let after = if range.after.raw() == 0 {
+        "before its first binlog".to_owned()
+    } else {
+        time_text(range.after.ts())
+    };
+    let through = time_text(range.through.ts());
     let text = format!(
         "It has {}. The newest is {range}, from {after} to {through}: {reason}.",
         counted(gaps.len(), "gap")
     );
     let advice = format!(
-        "Take a full backup, unless you have one from after {through}. A drainer stops at a gap, and its error says how to continue."
+        "Take a full backup, unless you have one from after {through}. A drainer stops at a gap, and its error says how to continue. `reparo window` with the archives of earlier pumps shows what is really missing."
     );
     findings.add(if state.age(range.through.ts()) < DAY { Problem } else { Warning }, "gap", text, advice);
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use binlog_cluster::{BinlogStatus, Hold, NodeState, NodeStatus, TidbServer};
-use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, Ts};
+use binlog_types::{ClusterId, CommitTs, DoubtCause, Gap, NodeId, Range, Ts};
 
 use crate::Severity::{Note, Problem, Warning};
 use crate::{
@@ -215,4 +215,15 @@ fn old_binlogs_fill_a_disk_only_if_something_holds_gc_back() {
     expect(&state, Verdict::Yes, &[]);
     state.hold = Some(Hold::new("ann", Ts::MAX));
     expect(&state, Verdict::Yes, &[(Problem, "disk"), (Note, "hold")]);
+}
+
+#[test]
+fn a_table_in_doubt_is_a_problem_unless_an_operator_has_caused_it() {
+    let mut state = healthy();
+    for (cause, severity) in [(DoubtCause::Skip, Note), (DoubtCause::Import, Problem)] {
+        let doubt = crate::state::TableInDoubt { table: "shop.orders".into(), cause, reason: "why".into() };
+        answer(&mut state.drainers[0]).status.as_mut().unwrap().tables_in_doubt.push(doubt);
+        let text = expect(&state, Verdict::Yes, &[(severity, "in-doubt")]);
+        assert!(text.contains("shop.orders (why)") && text.contains("binlogctl trust -node-id d1"), "{text}");
+    }
 }
