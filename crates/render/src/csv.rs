@@ -11,6 +11,25 @@ pub(crate) const HEADER: &str =
     "commit_ts,time,start_ts,sequence,type,database,table,column,column_type,old,new\n";
 
 pub(crate) fn write(out: &mut dyn Write, event: &Event) -> io::Result<()> {
+    write_with(out, event, field)
+}
+
+/// Writes an event as CSV in which a spreadsheet takes no text for a formula: a text that could be one begins with `'`.
+/// See <https://owasp.org/www-community/attacks/CSV_Injection>.
+///
+/// # Errors
+/// When `out` fails.
+pub fn write_for_spreadsheets(out: &mut dyn Write, event: &Event) -> io::Result<()> {
+    write_with(out, event, |text| {
+        let is_formula =
+            text.trim_start().starts_with(['=', '+', '-', '@']) || text.starts_with(['\t', '\r']);
+        let text = if is_formula { format!("'{text}") } else { text.to_owned() };
+        // In some countries, spreadsheets split at these.
+        if text.contains([';', '\t']) { format!("\"{}\"", text.replace('"', "\"\"")) } else { field(&text) }
+    })
+}
+
+fn write_with(out: &mut dyn Write, event: &Event, field: fn(&str) -> String) -> io::Result<()> {
     match event {
         Event::Ddl(ddl) => {
             let head = head(ddl.commit_ts, ddl.start_ts);
@@ -27,7 +46,8 @@ pub(crate) fn write(out: &mut dyn Write, event: &Event) -> io::Result<()> {
                     if old.is_none() && new.is_none() {
                         continue;
                     }
-                    let text = |value: Option<Value>| value.map(|v| of(&v, column)).unwrap_or_default();
+                    let text =
+                        |value: Option<Value>| value.map(|v| of(&v, column, field)).unwrap_or_default();
                     let (old, new, ty) = (text(old), text(new), column.ty.name());
                     let name = field(&column.name);
                     writeln!(out, "{head},{sequence},{kind},{schema},{table},{name},{ty},{old},{new}")?;
@@ -42,9 +62,11 @@ fn head(commit_ts: CommitTs, start_ts: StartTs) -> String {
     format!("{commit_ts},{},{start_ts}", utc(commit_ts.ts()))
 }
 
-fn of(value: &Value, column: &Column) -> String {
+fn of(value: &Value, column: &Column, field: fn(&str) -> String) -> String {
     match value {
         Value::Null => "\\N".to_owned(),
+        // A minus makes no formula of a number.
+        Value::Int(_) | Value::Float(_) | Value::Double(_) | Value::Decimal(_) => shown(value, column),
         Value::Bytes(bytes) => format!("0x{}", hex(bytes)),
         _ => {
             let text = shown(value, column);
@@ -64,8 +86,23 @@ pub fn field(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use binlog_catalog::ChangeKind;
+
     use super::*;
     use crate::samples::update;
+
+    #[test]
+    fn a_spreadsheet_gets_no_formula() {
+        let Event::Transaction(mut transaction) = update() else { unreachable!() };
+        let ChangeKind::Update { before, after } = &mut transaction.changes[0].kind else { unreachable!() };
+        (before[1], after[2]) = (Some(Value::Int(-7)), Some(Value::Text("=1+1".into())));
+        let (event, mut plain, mut safe) = (Event::Transaction(transaction), Vec::new(), Vec::new());
+        write(&mut plain, &event).unwrap();
+        write_for_spreadsheets(&mut safe, &event).unwrap();
+        let [plain, safe] = [plain, safe].map(|bytes| String::from_utf8(bytes).unwrap());
+        assert!(plain.contains(",=1+1\n") && plain.contains(",-7,"), "{plain}");
+        assert_eq!(safe, plain.replace("=1+1", "'=1+1"));
+    }
 
     #[test]
     fn null_empty_text_and_no_value_differ() {

@@ -38,7 +38,7 @@ use std::io::{self, Write};
 
 use binlog_catalog::Event;
 
-pub use csv::field as csv_field;
+pub use csv::{field as csv_field, write_for_spreadsheets as write_spreadsheet_csv};
 pub use value::{hex, images, shown};
 
 /// A format for events.
