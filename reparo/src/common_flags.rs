@@ -37,6 +37,14 @@ pub(crate) fn translate(settings: &Value, now: Ts) -> Result<Value, Error> {
         }
     }
     translate_sources(&mut settings)?;
+    for flag in ["db", "table"] {
+        let names = settings.get_mut(flag).and_then(Value::as_array_mut).into_iter().flatten();
+        for name in names
+            .filter(|name| name.as_str().is_some_and(|name| name.contains('`') && !name.starts_with('~')))
+        {
+            *name = without_backticks(name.as_str().unwrap_or_default()).into();
+        }
+    }
     for (flag, key) in [("start", "start-datetime"), ("stop", "stop-datetime"), ("out", "dest-path")] {
         if let Some(value) = settings.remove(flag).filter(|value| !is_empty(value)) {
             settings.insert(key.to_owned(), value);
@@ -51,10 +59,11 @@ pub(crate) fn translate(settings: &Value, now: Ts) -> Result<Value, Error> {
     if let Some(format) = take_text(&mut settings, "format") {
         let dest_type = match format.as_str() {
             "text" => "print",
+            "csv-excel" => "csv",
             "sql" | "json" | "csv" | "parquet" => &format,
             _ => {
                 return invalid(format!(
-                    "-format {format} is not known: use text, sql, json, csv or parquet"
+                    "-format {format} is not known: use text, sql, json, csv, csv-excel or parquet"
                 ));
             }
         };
@@ -67,6 +76,21 @@ pub(crate) fn translate(settings: &Value, now: Ts) -> Result<Value, Error> {
         settings.insert("dest-type".to_owned(), "print".into());
     }
     Ok(Value::Table(settings))
+}
+
+/// Rewrites `` `DB`.`TABLE` ``. A name in backticks has no wildcards, so one with special characters becomes a regular
+/// expression.
+fn without_backticks(text: &str) -> String {
+    let literal = |(at, name): (usize, String)| {
+        let is_quoted = text.contains(&format!("`{}`", name.replace('`', "``")));
+        if is_quoted && (name.contains(['*', '?']) || name.starts_with('~') || at == 0 && name.contains('.'))
+        {
+            format!("~^{}$", name.chars().map(|c| format!("\\x{{{:x}}}", u32::from(c))).collect::<String>())
+        } else {
+            name
+        }
+    };
+    binlog_cli::split_name(text, '.').into_iter().enumerate().map(literal).collect::<Vec<_>>().join(".")
 }
 
 fn is_empty(value: &Value) -> bool {
@@ -192,6 +216,16 @@ mod tests {
         let translated = translate(&Value::Table(settings), Ts::compose(1_546_355_220_000, 0))
             .map_err(|error| error.to_string())?;
         Ok(translated.as_table().unwrap().clone())
+    }
+
+    #[test]
+    fn a_name_in_backticks_means_itself() {
+        assert_eq!(
+            translated("table = ['`shop`.`order items`']").unwrap()["table"][0].as_str(),
+            Some("shop.order items")
+        );
+        let pattern = binlog_catalog::NamePattern::new(&without_backticks("`a*`")).unwrap();
+        assert!(pattern.matches("a*") && !pattern.matches("ab"));
     }
 
     #[test]

@@ -2,6 +2,9 @@
 
 use binlog_cli::{Flag, Group};
 
+/// The value of a flag that leaves the decision to the files.
+pub(crate) const AUTO: &str = "auto";
+
 pub(crate) const SOURCE: Group = Group::new(
     "Source",
     &[
@@ -187,7 +190,7 @@ pub(crate) const DESTINATION: Group = Group::new(
         Flag::text(
             "format",
             "FORMAT",
-            "The form of the output: text, sql, json or csv. look and diff also write parquet, into the directory of -out. activity, check and actions write text or json. Default: text.",
+            "The form of the output: text, sql, json, csv, or csv-excel for spreadsheets. look and diff also write parquet, into the directory of -out. activity, check and actions write text or json. Default: text.",
         ),
         Flag::text(
             "out",
@@ -232,6 +235,15 @@ pub(crate) const RESTORE: Group = Group::new(
             "ZONE",
             "The time zone of the TIMESTAMPs in a backup by Dumpling, which does not save it: that of the dumped TiDB, such as +08:00.",
         ),
+        Flag::text(
+            "backup-escapes",
+            "true|false|auto",
+            "Dumpling's --escape-backslash for this backup. auto: read the files first, and take true unless they show otherwise.",
+        )
+        .default(AUTO),
+        Flag::text("backup-null", "TEXT", "Dumpling's --csv-null-value for this backup. auto: what the files show.").default(AUTO),
+        Flag::text("backup-max-row", "SIZE", "Refuse a backup with a longer row.").default("256MiB"),
+        Flag::switch("allow-doubts", "End with the exit code 0 although tables are in doubt. The summary names them."),
         Flag::switch("continue", "Start where the last restore into this destination ended."),
         Flag::switch(
             "until-next-ddl",

@@ -3,6 +3,9 @@
 
 use std::time::Duration;
 
+use binlog_catalog::TableFilter;
+use binlog_catalog::meta::{JobStep, running_jobs_range};
+use binlog_cluster::TikvClient;
 use binlog_range::RangeSettings;
 use binlog_types::{CommitTs, Ts, local_time};
 
@@ -41,9 +44,11 @@ pub async fn advice_for_losses(range: &RangeSettings, losses: &[Loss]) -> Vec<St
         return Vec::new();
     }
     let Some(oldest) = oldest_version(range).await else { return Vec::new() };
-    let existing = losses.iter().filter(|loss| loss.commit_ts.ts() > oldest);
-    let mut lines: Vec<String> =
-        existing.map(|Loss { table, cause, commit_ts }| recovery(table, cause, *commit_ts)).collect();
+    let mut lines = Vec::new();
+    for Loss { table, cause, commit_ts } in losses.iter().filter(|loss| loss.commit_ts.ts() > oldest) {
+        let began = tokio::time::timeout(PD_TIMEOUT, Box::pin(start_of_drop(range, table, *commit_ts))).await;
+        lines.push(recovery(table, cause, began.ok().flatten().unwrap_or(*commit_ts)));
+    }
     lines.dedup();
     lines
 }
@@ -60,6 +65,17 @@ pub(crate) async fn advice_for_lost_table(
         Some(line) => line.clone(),
         None => "Restore a full backup and the binlogs after it (reparo restore -full-backup)".to_owned(),
     }
+}
+
+/// Returns when the DDL at `commit_ts` began, if it had hidden rows or columns of `table` before that commit_ts.
+async fn start_of_drop(range: &RangeSettings, table: &str, commit_ts: CommitTs) -> Option<CommitTs> {
+    const MAX_JOBS: u32 = 256;
+    let (database, table) = split_name(table);
+    let selected = TableFilter::new(&[], &[(database, table.to_owned())], &[], &[]).ok()?;
+    let (tikv, (start, end)) = (TikvClient::new(range.cluster.pd().await.ok()?), running_jobs_range());
+    let rows = tikv.scan(&start, &end, MAX_JOBS, commit_ts.ts().prev()).await.ok()?;
+    let mut jobs = rows.iter().filter_map(|row| JobStep::of_row(&row.value).ok());
+    jobs.find(|job| job.hides_data_of(&selected)).map(|job| job.start_ts().into())
 }
 
 /// Returns TiKV's GC safe point. None: no PD is configured, or PD does not answer.
@@ -89,7 +105,7 @@ fn recovery(table: &str, cause: &str, commit_ts: CommitTs) -> String {
     }
 }
 
-fn quoted(name: &str) -> String {
+pub(crate) fn quoted(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
 

@@ -51,6 +51,7 @@ mod report_json;
 mod report_output;
 mod restore;
 mod row_text;
+mod run_options;
 mod settings;
 mod summary;
 mod table_copy;

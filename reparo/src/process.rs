@@ -19,6 +19,7 @@ use crate::programs::PROGRAM;
 use crate::report_json::{activity_json, check_json};
 use crate::report_output::ReportOutput;
 use crate::restore::without_stop::allow_if_harmless;
+use crate::run_options::RunOptions;
 use crate::settings::{LogSettings, Task};
 use crate::summary::Summary;
 use crate::table_copy::{TableCopyReport, copy_tables_with_log};
@@ -39,11 +40,12 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
     }
     let (command, args) = Command::split(args);
     let now = Ts::compose(SystemClock::handle().unix_millis(), 0);
-    let (task, log) = match Task::load(command, args, |name| std::env::var(name).ok(), now) {
-        Ok(loaded) => loaded,
-        Err(exit) => return exit.report(LogTo::Stderr),
-    };
-    match run(command, task, &log) {
+    let (task, log, options) =
+        match Task::load_with_options(command, args, |name| std::env::var(name).ok(), now) {
+            Ok(loaded) => loaded,
+            Err(exit) => return exit.report(LogTo::Stderr),
+        };
+    match run(command, task, &log, &options) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             let _ = writeln!(std::io::stderr(), "reparo failed: {}", error_text(&error));
@@ -52,7 +54,7 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
     }
 }
 
-fn run(command: Command, mut task: Task, log: &LogSettings) -> anyhow::Result<()> {
+fn run(command: Command, mut task: Task, log: &LogSettings, options: &RunOptions) -> anyhow::Result<()> {
     log.install()?;
     init_terminal_logging(&["binlog_reparo", "binlog_range"], &log.log_level, &log.log_file, LogTo::Stderr)?;
     tracing::info!(target: FILE_ONLY, version = version_text().lines().next().unwrap_or_default(), "Welcome to Reparo");
@@ -76,10 +78,14 @@ fn run(command: Command, mut task: Task, log: &LogSettings) -> anyhow::Result<()
                 settings.check_stop()?;
                 flashback::announce(&settings.range, settings.range.bounds.through).await;
                 let mut actions = ActionLog::new(settings.database());
-                let result = Box::pin(load_and_restore(settings, shutdown(), &mut actions)).await;
+                let result = Box::pin(load_and_restore(settings, &options.dump_form, shutdown(), &mut actions)).await;
                 let summary = log_end(actions, result, restored_changes).await?;
                 // Use stderr, because stdout may carry the restored data.
                 writeln!(std::io::stderr(), "{summary}")?;
+                anyhow::ensure!(
+                    options.allow_doubts || summary.tables_in_doubt().next().is_none(),
+                    "the restore has ended, but the tables IN DOUBT may differ from the source. Restore them from a later full backup, or add -allow-doubts"
+                );
             }
             Task::Undo(settings) => {
                 flashback::announce(&settings.range, Some(settings.range.bounds.after)).await;
@@ -142,7 +148,7 @@ fn run(command: Command, mut task: Task, log: &LogSettings) -> anyhow::Result<()
             }
             Task::Drill(settings) => {
                 let mut actions = ActionLog::new(settings.server.as_ref());
-                let result = Box::pin(drill_with_log(settings, shutdown(), &mut actions)).await;
+                let result = Box::pin(drill_with_log(settings, &options.dump_form, shutdown(), &mut actions)).await;
                 let report = log_end(actions, result, rehearsed_changes).await?;
                 writeln!(std::io::stdout(), "{report}")?;
                 anyhow::ensure!(report.comparison.matches(), report.comparison.verdict());
@@ -174,7 +180,10 @@ async fn log_end<T>(
 }
 
 fn restored_changes(summary: &Summary) -> (Range, u64, &'static str) {
-    let detail = if summary.gaps.is_empty() { "" } else { "binlogs were missing, see -allow-gaps" };
+    let detail = match summary.gaps.is_empty() {
+        false => "binlogs were missing, see -allow-gaps",
+        true => summary.tables_in_doubt().next().map_or("", |_| "tables are in doubt"),
+    };
     (summary.range, summary.counts.rows.total(), detail)
 }
 

@@ -318,7 +318,7 @@ type RefusedFlags = &'static [(&'static str, &'static str)];
 const FOR_RESTORES: &str = "works only for a restore";
 
 const RESTORE_ONLY: RefusedFlags = &[(
-    "continue, until-next-ddl, replay, txn-batch, c, safe-mode, overwrite-live, loaded, backup-time-zone, live",
+    "continue, until-next-ddl, replay, txn-batch, c, safe-mode, overwrite-live, loaded, backup-time-zone, live, backup-escapes, backup-null, backup-max-row, allow-doubts",
     FOR_RESTORES,
 )];
 

@@ -5,6 +5,7 @@ use std::future::Future;
 use binlog_catalog::Event;
 use binlog_pull::EventBatch;
 use binlog_range::RangeReader;
+use binlog_sink::Doubts;
 use binlog_types::Range;
 
 use crate::counts::Counts;
@@ -72,5 +73,15 @@ pub(crate) async fn read_batches(
         }
         // The next batch is often ready. A caller that has lost interest can drop this future only while it waits.
         tokio::task::yield_now().await;
+    }
+}
+
+/// Adds the doubts of a batch, and follows its DDLs. For commands that have no sink to do so.
+pub(crate) fn follow_batch(doubts: &Doubts, batch: &EventBatch) {
+    batch.remarks.doubts.iter().for_each(|doubt| doubts.add(doubt.clone()));
+    for event in &batch.events {
+        if let Event::Ddl(ddl) = event {
+            doubts.follow(ddl);
+        }
     }
 }

@@ -62,6 +62,7 @@ pub(crate) fn check_json(report: &ProveReport) -> Value {
     json["comparisons"] = comparisons.into();
     json["differences"] = report.differences.clone().into();
     json["notes"] = report.notes.clone().into();
+    json["tables_in_doubt"] = report.summary.tables_in_doubt().collect();
     json["uncompared_rows"] = report.uncompared_rows.into();
     json
 }

@@ -27,6 +27,7 @@ use crate::net_changes::MemoryLimits;
 use crate::prove::ProveSettings;
 use crate::report_output::is_json;
 use crate::restore::settings::{BackupToLoad, DestinationSettings, RestoreSettings};
+use crate::run_options::RunOptions;
 use crate::table_copy::{self, TableCopySettings};
 use crate::text::Format;
 use crate::undo::{self, UndoSettings};
@@ -91,13 +92,14 @@ impl LogSettings {
         Masks::parse(&self.mask, &self.rename)
     }
 
-    /// Sets the time zone and the masks for the whole process. Call this once, before reading any rows.
+    /// Sets the time zone, the masks and the kind of CSV for the whole process. Call this once, before reading any rows.
     ///
     /// # Errors
     /// [`Error::Config`] if the zone or a mask is invalid.
     pub fn install(&self) -> Result<(), Error> {
         set_output_zone(time_zone(&self.time_zone)?);
         self.masks()?.install();
+        crate::text::set_csv_for_spreadsheets(self.format.trim() == "csv-excel");
         Ok(())
     }
 }
@@ -114,6 +116,15 @@ impl Task {
         env: impl Fn(&str) -> Option<String>,
         now: Ts,
     ) -> Result<(Self, LogSettings), EarlyExit> {
+        Self::load_with_options(command, args, env, now).map(|(task, log, _)| (task, log))
+    }
+
+    pub(crate) fn load_with_options(
+        command: Command,
+        args: impl IntoIterator<Item = OsString>,
+        env: impl Fn(&str) -> Option<String>,
+        now: Ts,
+    ) -> Result<(Self, LogSettings, RunOptions), EarlyExit> {
         let mut settings = None;
         let read = |values: &Value| {
             let task = Self::from_values(command, values, &env, now).and_then(|task| {
@@ -130,7 +141,7 @@ impl Task {
                          use -format text, json or csv, or change the database directly (-into)",
                     );
                 }
-                Ok((task, log))
+                Ok((task, log, RunOptions::from_values(values)?))
             });
             settings = Some(task.map_err(|error| error.to_string())?);
             Ok(())
@@ -298,8 +309,8 @@ impl RestoreFlags {
         let bounds = range.bounds();
         let start_flags = [
             range.continue_last,
-            bounds.after_tso != 0,
-            !bounds.full_backup.as_os_str().is_empty(),
+            // A backup that has no TSO takes it from -after-tso.
+            bounds.after_tso != 0 || !bounds.full_backup.as_os_str().is_empty(),
             bounds.start_tso != 0 || !bounds.start_datetime.trim().is_empty(),
         ];
         if start_flags.into_iter().filter(|given| *given).count() > 1 {

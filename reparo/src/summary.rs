@@ -4,7 +4,8 @@ use std::fmt;
 use std::time::Duration;
 
 use binlog_range::CheckedRange;
-use binlog_types::{CommitTs, Range, SourceGap, local_time};
+use binlog_sink::Doubts;
+use binlog_types::{CommitTs, Doubt, DoubtCause, Range, SourceGap, local_time};
 
 use crate::counts::Counts;
 use crate::restore::table::without_backslashes;
@@ -16,7 +17,7 @@ pub struct Summary {
     pub range: Range,
     /// The sources, such as `pump p1`.
     pub sources: Vec<String>,
-    /// Notes on whether the sources are complete.
+    /// Notes on whether the sources and the result are complete. See also [`Summary::tables_in_doubt`].
     pub notes: Vec<String>,
     /// Gaps that were accepted.
     pub gaps: Vec<SourceGap>,
@@ -32,7 +33,26 @@ pub struct Summary {
     pub elapsed: Duration,
 }
 
+/// How the note about a table in doubt begins.
+const IN_DOUBT: &str = "IN DOUBT: ";
+
 impl Summary {
+    /// The tables that may differ from the source, each as `DATABASE.TABLE, since …: reason`.
+    pub fn tables_in_doubt(&self) -> impl Iterator<Item = &str> {
+        self.notes.iter().filter_map(|note| note.strip_prefix(IN_DOUBT))
+    }
+
+    /// Notes the tables in doubt, and the objects that the destination lacks. A skip that the user has ordered is no surprise.
+    pub(crate) fn add_doubts(&mut self, doubts: &Doubts) {
+        let label = |doubt: &Doubt| if doubt.cause == DoubtCause::Skip { "SKIPPED: " } else { IN_DOUBT };
+        let tables = doubts.list().into_iter().map(|doubt| format!("{}{doubt}", label(&doubt)));
+        for note in tables.chain(doubts.omissions().into_iter().map(|text| format!("LEFT OUT: {text}"))) {
+            if !self.notes.contains(&note) {
+                self.notes.push(note);
+            }
+        }
+    }
+
     pub(crate) fn new(range: &CheckedRange) -> Self {
         Summary {
             range: range.range,

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use binlog_catalog::Event;
 use binlog_sink::{SESSION_SQL, SqlDialect, render_ddl_sql, render_dml_sql};
@@ -26,6 +27,13 @@ pub enum Format {
     Nothing,
 }
 
+/// Whether [`Format::Csv`] stands for `-format csv-excel`. The library's formats cannot gain one.
+static IS_CSV_FOR_SPREADSHEETS: AtomicBool = AtomicBool::new(false);
+
+pub(crate) fn set_csv_for_spreadsheets(is_on: bool) {
+    IS_CSV_FOR_SPREADSHEETS.store(is_on, Ordering::Relaxed);
+}
+
 pub(crate) struct TextWriter {
     format: Format,
     /// The path of the file, or `stdout`.
@@ -45,6 +53,10 @@ impl TextWriter {
     /// Writes the header, which depends on the format.
     pub(crate) fn write_header(&mut self, range: Range) -> Result<(), Error> {
         let text = match self.format {
+            // By this mark, Excel recognises UTF-8.
+            Format::Csv if IS_CSV_FOR_SPREADSHEETS.load(Ordering::Relaxed) => {
+                format!("\u{feff}{}", binlog_render::Format::Csv.header())
+            }
             Format::Csv => binlog_render::Format::Csv.header().to_owned(),
             Format::Sql(_) => {
                 format!("-- binlogs of {range}, up to {}\n{SESSION_SQL}", utc(range.through.ts()))
@@ -60,6 +72,9 @@ impl TextWriter {
             let result = match self.format {
                 Format::Print => binlog_render::Format::Print.write(&mut self.out, event),
                 Format::Json => binlog_render::Format::Json.write(&mut self.out, event),
+                Format::Csv if IS_CSV_FOR_SPREADSHEETS.load(Ordering::Relaxed) => {
+                    binlog_render::write_spreadsheet_csv(&mut self.out, event)
+                }
                 Format::Csv => binlog_render::Format::Csv.write(&mut self.out, event),
                 Format::Sql(dialect) => write_sql(&mut self.out, event, dialect, &mut self.open_transaction),
                 Format::Nothing => Ok(()),

@@ -8,6 +8,7 @@ use crate::byte_source;
 use crate::csv_rows::CsvRows;
 use crate::error::Error;
 use crate::files::{BackupTable, DataFile};
+use crate::form::DumpForm;
 use crate::sql_rows::SqlRows;
 
 /// A batch ends when it reaches this size. Never change the value: an interrupted load resumes by batch number.
@@ -28,8 +29,7 @@ pub struct Batch {
 pub struct BatchReader {
     path: PathBuf,
     rows: Rows,
-    /// A row that was read ahead, and starts the next batch. This happens when the column list changes, and in
-    /// `time_zone`.
+    /// A row that was read ahead, and starts the next batch. This happens when the column list changes.
     next_row: Option<String>,
 }
 
@@ -48,12 +48,13 @@ impl BatchReader {
         table: &BackupTable,
         file: &DataFile,
         columns: Vec<String>,
+        form: DumpForm,
         bytes_read: Arc<AtomicU64>,
     ) -> Result<Self, Error> {
         let bytes = byte_source::open(&file.location, file.sha256.as_deref(), bytes_read)?;
         let rows = match file.is_csv {
-            true => Rows::Csv(CsvRows::new(bytes, columns)),
-            false => Rows::Sql(SqlRows::new(bytes, &table.name)),
+            true => Rows::Csv(CsvRows::new(bytes, columns, form)),
+            false => Rows::Sql(SqlRows::new(bytes, &table.name, form)),
         };
         Ok(BatchReader { path: file.location.path().to_owned(), rows, next_row: None })
     }
@@ -91,13 +92,9 @@ impl BatchReader {
     /// # Errors
     /// As [`BatchReader::next_batch`].
     pub fn time_zone(&mut self) -> Result<Option<String>, Error> {
-        if self.next_row.is_none() {
-            self.next_row = self.read_row()?;
-        }
-        Ok(match &self.rows {
-            Rows::Sql(rows) => rows.time_zone.clone(),
-            Rows::Csv(_) => None,
-        })
+        let Rows::Sql(rows) = &mut self.rows else { return Ok(None) };
+        rows.find_row().map_err(|source| Error::Read { path: self.path.clone(), source })?;
+        Ok(rows.time_zone.clone())
     }
 
     fn read_row(&mut self) -> Result<Option<String>, Error> {
@@ -144,7 +141,8 @@ mod tests {
             files: Vec::new(),
             rows: None,
         };
-        let mut reader = BatchReader::open(&table, &file, Vec::new(), Arc::default()).unwrap();
+        let mut reader =
+            BatchReader::open(&table, &file, Vec::new(), DumpForm::default(), Arc::default()).unwrap();
         assert_eq!(reader.time_zone().unwrap().as_deref(), Some("+08:00"));
         let mut batches = Vec::new();
         while let Some(batch) = reader.next_batch().unwrap() {

@@ -1,6 +1,6 @@
 //! Reads the metadata of BR, TiDB's backup tool.
 
-use std::io::{self, Read as _, Seek as _, SeekFrom};
+use std::io::{self, BufReader, Read as _, Seek as _, SeekFrom};
 use std::path::Path;
 
 use binlog_bucket::Location;
@@ -11,6 +11,8 @@ use crate::backup::{Backup, BackupKind, TableName, checked_tso};
 
 /// The size limit for a metadata file. Even a backup with millions of tables stays below it.
 const MAX_META_BYTES: u64 = 2 << 30;
+/// The field of `BackupMeta` that lists the data files. In a `MetaFile`, it has raw ranges, which are not needed either.
+const FILES_FIELD: u64 = 4;
 /// The most metadata files that are read for the list of tables.
 const MAX_META_FILES: usize = 1000;
 /// BR saves the system tables in databases with this prefix, and drops these after a restore. See `TemporaryDBName` in
@@ -71,15 +73,48 @@ pub(crate) fn read(file: &Location) -> Result<Backup, String> {
     parse(&read_bytes(file).map_err(|e| e.to_string())?, &file.directory())
 }
 
+/// Reads a metadata file without the fields that list data files, which take most of its size. In a file that is no
+/// protocol buffer, the result ends early, and cannot be decoded.
 fn read_bytes(file: &Location) -> io::Result<Vec<u8>> {
     let (mut content, mut bytes) = (file.open()?, Vec::new());
     let size = content.seek(SeekFrom::End(0))?;
     if size > MAX_META_BYTES {
-        return Err(io::Error::other(format!("it has {size} bytes, which is too much for metadata")));
+        return Err(io::Error::other(format!(
+            "it has {size} bytes, but the limit for metadata is {MAX_META_BYTES}"
+        )));
     }
     content.rewind()?;
-    content.read_to_end(&mut bytes)?;
-    Ok(bytes)
+    let mut content = BufReader::new(content);
+    loop {
+        let start = bytes.len();
+        let Some(key) = copy_varint(&mut content, &mut bytes)? else { return Ok(bytes) };
+        let length = match (key >> 3, key & 7) {
+            (1.., 0) => copy_varint(&mut content, &mut bytes)?.map(|_| 0),
+            (1.., 1) => Some(8),
+            (1.., 2) => copy_varint(&mut content, &mut bytes)?.filter(|length| *length <= size),
+            (1.., 5) => Some(4),
+            _ => None,
+        };
+        let Some(length) = length else { return Ok(bytes) };
+        let is_whole = content.by_ref().take(length).read_to_end(&mut bytes)? as u64 == length;
+        if is_whole && key == FILES_FIELD << 3 | 2 {
+            bytes.truncate(start);
+        }
+    }
+}
+
+/// Copies a variable-length number, and returns it. `None`: there is no whole one.
+fn copy_varint(content: &mut impl io::BufRead, out: &mut Vec<u8>) -> io::Result<Option<u64>> {
+    let mut number = 0;
+    for (shift, byte) in (0..64).step_by(7).zip(content.bytes()) {
+        let byte = byte?;
+        out.push(byte);
+        number |= u64::from(byte & 0x7f) << shift;
+        if byte < 0x80 {
+            return Ok(Some(number));
+        }
+    }
+    Ok(None)
 }
 
 fn parse(bytes: &[u8], dir: &Location) -> Result<Backup, String> {
@@ -161,6 +196,15 @@ mod tests {
     use super::*;
 
     const TSO: u64 = 420_747_102_018_863_124;
+
+    #[test]
+    fn a_real_backupmeta_is_read() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../testdata/dumps/br/backupmeta");
+        let backup = read(&Location::local(Path::new(path))).unwrap();
+        let tables = vec![("shop".to_owned(), "notes".to_owned())];
+        assert_eq!(backup.kind, BackupKind::Br { tables, is_incremental: false });
+        assert_eq!(backup.tso.raw(), 471_418_138_086_866_951);
+    }
 
     #[test]
     fn position_and_cluster_of_a_backupmeta_are_read() {

@@ -1,13 +1,10 @@
-//! Reads CSV files in Dumpling's default format: comma-separated, with double-quoted strings, backslash escapes, and
-//! `\N` for NULL.
+//! Reads the CSV files of Dumpling: comma-separated, with double-quoted strings.
 
 use std::io::{self, BufRead as _};
 
 use crate::byte_source::PlainBytes;
+use crate::form::{DumpForm, too_long};
 use crate::literal;
-
-/// The size limit for a row. No server accepts a larger one.
-const MAX_ROW_BYTES: usize = 1 << 30;
 
 /// Reads the rows of a CSV file.
 pub(crate) struct CsvRows {
@@ -17,11 +14,12 @@ pub(crate) struct CsvRows {
     /// The columns of the file, as `(a, b)`. Empty: all columns.
     pub(crate) columns: String,
     is_first: bool,
+    form: DumpForm,
 }
 
 impl CsvRows {
-    pub(crate) fn new(bytes: PlainBytes, table_columns: Vec<String>) -> Self {
-        CsvRows { bytes, table_columns, columns: String::new(), is_first: true }
+    pub(crate) fn new(bytes: PlainBytes, table_columns: Vec<String>, form: DumpForm) -> Self {
+        CsvRows { bytes, table_columns, columns: String::new(), is_first: true, form }
     }
 
     /// Returns the next row as `(1, 'a')`. None: the file has no more rows.
@@ -61,7 +59,9 @@ impl CsvRows {
     /// Reads the values of a line. None: the file ends.
     fn next_values(&mut self) -> io::Result<Option<Vec<Option<Vec<u8>>>>> {
         let (mut values, mut value) = (Vec::new(), Vec::new());
-        let (mut is_quoted, mut is_null, mut is_empty_line, mut bytes) = (false, false, true, 0);
+        let (mut is_quoted, mut is_empty_line, mut bytes) = (false, true, 0);
+        // The start of the value as the file has it. Only a value without quotes can be NULL.
+        let (mut written, null) = (Vec::new(), self.form.null_word().to_vec());
         loop {
             let Some(byte) = self.take()? else {
                 if is_quoted {
@@ -73,29 +73,31 @@ impl CsvRows {
                 if is_empty_line {
                     return Ok(None);
                 }
-                values.push((!is_null).then_some(value));
+                values.push((written != null).then_some(value));
                 return Ok(Some(values));
             };
             is_empty_line = false;
             bytes += 1;
-            if bytes > MAX_ROW_BYTES {
-                let why = format!("a row has more than {MAX_ROW_BYTES} bytes");
-                return Err(io::Error::new(io::ErrorKind::InvalidData, why));
+            if bytes > self.form.max_row_bytes {
+                return Err(too_long(self.form.max_row_bytes));
+            }
+            if written.len() <= null.len() && (is_quoted || !matches!(byte, b',' | b'\r' | b'\n')) {
+                written.push(byte);
             }
             match byte {
-                b'\\' => match self.take()? {
-                    Some(b'N') if !is_quoted && value.is_empty() => is_null = true,
-                    Some(escaped) => value.push(literal::unescape(escaped)),
-                    None => value.push(b'\\'),
-                },
+                b'\\' if self.form.escapes() => {
+                    let escaped = self.take()?;
+                    written.extend(escaped.filter(|_| written.len() <= null.len()));
+                    value.push(escaped.map_or(b'\\', literal::unescape));
+                }
                 b'"' if is_quoted && self.peek()? == Some(b'"') => value.extend(self.take()?),
                 b'"' => is_quoted = !is_quoted,
                 b',' if !is_quoted => {
-                    values.push((!std::mem::take(&mut is_null)).then_some(std::mem::take(&mut value)));
+                    values.push((std::mem::take(&mut written) != null).then_some(std::mem::take(&mut value)));
                 }
                 b'\r' if !is_quoted && self.peek()? == Some(b'\n') => {}
                 b'\n' if !is_quoted => {
-                    values.push((!is_null).then_some(value));
+                    values.push((written != null).then_some(value));
                     return Ok(Some(values));
                 }
                 byte => value.push(byte),
@@ -123,7 +125,7 @@ mod tests {
     fn rows(csv: &str) -> Vec<String> {
         let source: Box<dyn Read + Send> = Box::new(io::Cursor::new(csv.as_bytes().to_vec()));
         let columns = vec!["id".to_owned(), "na,me".to_owned()];
-        let mut reader = CsvRows::new(BufReader::new(source), columns);
+        let mut reader = CsvRows::new(BufReader::new(source), columns, DumpForm::default());
         let mut rows = Vec::new();
         while let Some(row) = reader.next_row().unwrap() {
             rows.push(format!("{}{row}", reader.columns));

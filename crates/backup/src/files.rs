@@ -10,7 +10,7 @@ use crate::byte_source::check_sha256;
 use crate::checksums::Checksums;
 use crate::error::Error;
 use crate::file_name::{self, Content};
-use crate::schema_file::read_create;
+use crate::schema_file::{read_create, read_last_value};
 
 /// The content of a directory that Dumpling, mydumper or `reparo backup` has written.
 #[derive(Clone, Debug, Default)]
@@ -19,7 +19,7 @@ pub struct BackupFiles {
     pub databases: Vec<BackupDatabase>,
     /// The tables, in the order of their names.
     pub tables: Vec<BackupTable>,
-    /// Views and sequences. Create them after the tables.
+    /// Views and sequences.
     pub other_objects: Vec<OtherObject>,
     /// Files with triggers, functions and other objects that TiDB does not have.
     pub unsupported_files: Vec<String>,
@@ -60,6 +60,10 @@ pub struct OtherObject {
     pub name: String,
     /// The CREATE statement.
     pub statement: String,
+    /// Whether it is a sequence. Create these before the tables.
+    pub is_sequence: bool,
+    /// The last value that a sequence has handed out, if the backup has it.
+    pub last_value: Option<i64>,
 }
 
 /// A file with rows of one table.
@@ -123,7 +127,15 @@ impl BackupFiles {
                 }
                 Content::View | Content::Sequence => {
                     let (database, name, statement) = read_object(&location, stem, &database_stems)?;
-                    backup.other_objects.push(OtherObject { database, name, statement });
+                    let is_sequence = content == Content::Sequence;
+                    let last_value = if is_sequence { read_last_value(&location)? } else { None };
+                    backup.other_objects.push(OtherObject {
+                        database,
+                        name,
+                        statement,
+                        is_sequence,
+                        last_value,
+                    });
                 }
                 Content::SqlRows | Content::CsvRows => {
                     let is_csv = content == Content::CsvRows;

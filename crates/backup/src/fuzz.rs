@@ -50,7 +50,8 @@ fn rows(data: &[u8]) {
         let table = BackupFiles::read(dir).unwrap().tables.remove(0);
         for file in &table.files {
             let columns = vec!["a".to_owned(), "b".to_owned()];
-            let mut reader = BatchReader::open(&table, file, columns, Arc::default()).unwrap();
+            let form = crate::DumpForm::default().complete([file], &Arc::default()).unwrap_or_default();
+            let mut reader = BatchReader::open(&table, file, columns, form, Arc::default()).unwrap();
             while let Ok(Some(_)) = reader.next_batch() {}
         }
     });

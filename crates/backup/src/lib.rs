@@ -16,6 +16,7 @@ mod csv_rows;
 mod error;
 mod file_name;
 mod files;
+mod form;
 #[cfg(test)]
 mod fuzz;
 mod literal;
@@ -28,4 +29,5 @@ pub use backup::{Backup, BackupKind, TableName};
 pub use batch::{Batch, BatchReader};
 pub use error::Error;
 pub use files::{BackupDatabase, BackupFiles, BackupTable, DataFile, OtherObject};
+pub use form::DumpForm;
 pub use position::find_backups;

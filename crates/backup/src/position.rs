@@ -6,6 +6,7 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use binlog_bucket::Location;
+use binlog_types::CommitTs;
 
 use crate::backup::{Backup, BackupKind, checked_tso};
 use crate::br;
@@ -24,6 +25,14 @@ impl Backup {
     /// # Errors
     /// [`Error::Invalid`] if the metadata does not contain the TSO.
     pub fn read(path: &Path) -> Result<Self, Error> {
+        Self::read_with_tso(path, None)
+    }
+
+    /// Like [`Backup::read`]. A dump whose metadata has no TSO gets the one that the user has `given`.
+    ///
+    /// # Errors
+    /// As [`Backup::read`].
+    pub fn read_with_tso(path: &Path, given: Option<CommitTs>) -> Result<Self, Error> {
         let mut file = Location::new(path)?;
         if file.is_dir().map_err(Error::reading(&file))? {
             file = find_metadata(&file)?.ok_or_else(|| no_metadata(&file))?;
@@ -35,7 +44,11 @@ impl Backup {
         let mut head = Vec::new();
         let read = file.open().and_then(|f| f.take(DUMP_HEAD_BYTES).read_to_end(&mut head));
         read.map_err(|e| backup_error(e.to_string()))?;
-        let mut backup = parse_dump(&String::from_utf8_lossy(&head)).map_err(backup_error)?;
+        let mut backup = match (parse_dump(&String::from_utf8_lossy(&head)), given) {
+            (Err(_), Some(tso)) => dump_of("a tool that saves no TSO", "-after-tso", Some(tso.raw())),
+            (parsed, _) => parsed,
+        }
+        .map_err(backup_error)?;
         if file.path().ends_with(METADATA) {
             backup.kind = BackupKind::Directory(file.directory().full_path());
         }
@@ -91,11 +104,18 @@ fn parse_dump(text: &str) -> Result<Backup, String> {
         let line = line.trim().trim_start_matches('#').trim();
         let (name, rest) = line.split_once([':', '=']).unwrap_or((line, ""));
         if name.trim().eq_ignore_ascii_case("pos") || name.trim().eq_ignore_ascii_case("position") {
+            if rest.trim().get(4..5) == Some("-") {
+                return Err(format!(
+                    "its position is the time {}, and no TSO. Dumpling has read that time in the zone of TiDB. Add its TSO as -after-tso: \
+                     the milliseconds since 1970, times 262144",
+                    rest.trim()
+                ));
+            }
             return dump_of("reparo, Dumpling or mydumper", name.trim(), parse_number(rest));
         }
     }
     Err("it has no position, such as `Pos: …` in the `metadata` of Dumpling and mydumper, or MASTER_LOG_POS in a dump by mysqldump \
-         --master-data. Give the TSO of the backup as -after-tso"
+         --master-data. Add the TSO of the backup as -after-tso"
         .to_owned())
 }
 

@@ -14,16 +14,30 @@ const MAX_BYTES: u64 = 64 << 20;
 
 /// Returns the first CREATE statement of a schema file. The other statements only set up the session.
 pub(crate) fn read_create(location: &Location) -> Result<String, Error> {
+    let text = read_text(location)?;
+    first_create(&text)
+        .map(str::to_owned)
+        .ok_or_else(|| Error::invalid(location, "it has no CREATE statement"))
+}
+
+/// Returns the value in the `SELECT SETVAL(name, value)` that Dumpling writes after a CREATE SEQUENCE.
+pub(crate) fn read_last_value(location: &Location) -> Result<Option<i64>, Error> {
+    let text = read_text(location)?;
+    let comma = tokens(&text).skip_while(|token| !token.is_word("setval")).find(|token| token.is_symbol(','));
+    Ok(comma.and_then(|comma| text.get(comma.end()..)?.split(')').next()?.trim().parse().ok()))
+}
+
+fn read_text(location: &Location) -> Result<String, Error> {
     let mut text = Vec::new();
     let file = byte_source::open(location, None, Arc::default())?;
     file.take(MAX_BYTES + 1).read_to_end(&mut text).map_err(Error::reading(location))?;
     let invalid = |why: &str| Error::invalid(location, why);
     if text.len() as u64 > MAX_BYTES {
-        return Err(invalid("it is too long for the definition of a table"));
+        return Err(invalid(&format!(
+            "it has more than {MAX_BYTES} bytes, the limit for the definition of a table"
+        )));
     }
-    let text = String::from_utf8(text).map_err(|_| invalid("it is not UTF-8"))?;
-    let statement = first_create(&text).ok_or_else(|| invalid("it has no CREATE statement"))?;
-    Ok(statement.to_owned())
+    String::from_utf8(text).map_err(|_| invalid("it is not UTF-8"))
 }
 
 fn first_create(text: &str) -> Option<&str> {

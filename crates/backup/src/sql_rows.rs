@@ -5,10 +5,9 @@ use std::io::{self, BufRead as _};
 use binlog_catalog::sql::{Token, tokens};
 
 use crate::byte_source::PlainBytes;
+use crate::form::{DumpForm, too_long};
 use crate::literal;
 
-/// The size limit for a row. No server accepts a larger one.
-const MAX_ROW_BYTES: usize = 1 << 30;
 /// The size limit for the text outside of rows, such as an INSERT's table name and column list.
 const MAX_HEAD_BYTES: usize = 1 << 20;
 
@@ -22,6 +21,7 @@ pub(crate) struct SqlRows {
     /// The zone of TIMESTAMPs, if a SET statement has named one.
     pub(crate) time_zone: Option<String>,
     is_in_values: bool,
+    form: DumpForm,
 }
 
 fn invalid(why: impl Into<String>) -> io::Error {
@@ -33,20 +33,18 @@ fn cut_off() -> io::Error {
 }
 
 impl SqlRows {
-    pub(crate) fn new(bytes: PlainBytes, table: &str) -> Self {
+    pub(crate) fn new(bytes: PlainBytes, table: &str, form: DumpForm) -> Self {
         let table = table.to_owned();
-        SqlRows { bytes, table, columns: String::new(), time_zone: None, is_in_values: false }
+        SqlRows { bytes, table, columns: String::new(), time_zone: None, is_in_values: false, form }
     }
 
     /// Returns the next row as `(1, 'a')`. None: the file has no more rows.
     pub(crate) fn next_row(&mut self) -> io::Result<Option<String>> {
-        while !self.is_in_values {
-            if !self.find_values()? {
-                return Ok(None);
-            }
+        if !self.find_row()? {
+            return Ok(None);
         }
         let mut row = Vec::new();
-        self.copy_brackets(&mut row, MAX_ROW_BYTES)?;
+        self.copy_brackets(&mut row, self.form.max_row_bytes)?;
         self.skip_blanks()?;
         match self.take()? {
             Some(b',') => self.skip_blanks()?,
@@ -56,6 +54,16 @@ impl SqlRows {
             }
         }
         literal::to_text(row).map(Some).ok_or_else(|| invalid("a row is not valid SQL"))
+    }
+
+    /// Advances to the next row. Returns false at the end of the file.
+    pub(crate) fn find_row(&mut self) -> io::Result<bool> {
+        while !self.is_in_values {
+            if !self.find_values()? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// Advances to the first row of the next INSERT, or past the next statement if that is not an INSERT. Returns false
@@ -184,7 +192,8 @@ impl SqlRows {
                 Some(b'\\') => {
                     out.extend(self.take()?);
                     if quote != b'`' {
-                        out.extend(self.take()?);
+                        // The server always reads escapes.
+                        out.extend(if self.form.escapes() { self.take()? } else { Some(b'\\') });
                     }
                 }
                 Some(_) => {
@@ -228,11 +237,11 @@ impl SqlRows {
             let stop = chunk.iter().position(|byte| is_stop(*byte));
             let (copied, rest) = chunk.split_at(stop.unwrap_or(chunk.len()));
             let (length, next) = (copied.len(), rest.first().copied());
+            if out.len() + length > limit {
+                return Err(too_long(limit));
+            }
             out.extend_from_slice(copied);
             self.bytes.consume(length);
-            if out.len() > limit {
-                return Err(invalid(format!("a row or statement has more than {limit} bytes")));
-            }
             if next.is_some() || length == 0 {
                 return Ok(next);
             }
@@ -254,7 +263,7 @@ mod tests {
     fn rows(sql: &[u8]) -> Result<Vec<String>, String> {
         for size in [1, 3, 1000] {
             let source: Box<dyn Read + Send> = Box::new(io::Cursor::new(sql.to_vec()));
-            let mut reader = SqlRows::new(BufReader::with_capacity(size, source), "t");
+            let mut reader = SqlRows::new(BufReader::with_capacity(size, source), "t", DumpForm::default());
             let mut rows = Vec::new();
             loop {
                 match reader.next_row() {

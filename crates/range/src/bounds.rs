@@ -79,7 +79,14 @@ impl Bounds {
         let mut after = parse_tso("after-tso", settings.after_tso)?;
         let mut cluster = None;
         if !settings.full_backup.as_os_str().is_empty() {
-            let backup = Backup::read(&settings.full_backup)?;
+            let backup = Backup::read_with_tso(&settings.full_backup, after.map(CommitTs::from))?;
+            if after.is_some_and(|after| after != backup.tso.ts()) {
+                let text = format!(
+                    "-full-backup and -after-tso both set the start, and the backup has the TSO {}: give one of them",
+                    backup.tso
+                );
+                return Err(Error::InvalidSettings(text));
+            }
             cluster = backup.cluster;
             after = Some(backup.tso.ts());
             let time = time_in_zone(backup.tso.ts(), zone);

@@ -43,7 +43,7 @@ pub enum Error {
     /// There is no pump to read from.
     #[error(
         "no pump to read from: the registry has none, or only offline ones. Name the pumps (-from-pump=HOST:PORT,…), or read their data \
-         directories (reparo -from DIR, tools -store DIR)"
+         directories (reparo -from DIR, tools -store DIR). Without any pump, `reparo -from tikv://PD` reads what TiKV still has"
     )]
     NoPump,
     /// The registry lists a pump that the caller did not name.

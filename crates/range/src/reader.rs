@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_pull::{EventBatch, EventStream};
-use binlog_types::{CommitTs, SourceGap};
+use binlog_types::{CommitTs, Doubt, SourceGap};
 use tokio::sync::mpsc;
 
 use crate::error::Error;
@@ -50,6 +50,8 @@ pub struct RangeReader {
     idle_seconds: u64,
     renames: Renames,
     totals: Arc<ScanTotals>,
+    /// The doubts that no record shows. The first batch gets them.
+    doubts: Vec<Doubt>,
 }
 
 #[derive(Debug)]
@@ -60,8 +62,13 @@ enum EventSource {
 
 impl RangeReader {
     /// Reads from pumps and stores. `totals` observes the stream.
-    pub(crate) fn of_pumps(stream: EventStream, after: CommitTs, totals: Arc<ScanTotals>) -> Self {
-        RangeReader { totals, ..Self::new(EventSource::Pumps(Box::new(stream)), after) }
+    pub(crate) fn of_pumps(
+        stream: EventStream,
+        after: CommitTs,
+        totals: Arc<ScanTotals>,
+        doubts: Vec<Doubt>,
+    ) -> Self {
+        RangeReader { totals, doubts, ..Self::new(EventSource::Pumps(Box::new(stream)), after) }
     }
 
     /// Reads from binlog files. Their thread ends when the receiver is dropped.
@@ -71,7 +78,15 @@ impl RangeReader {
 
     fn new(source: EventSource, position: CommitTs) -> Self {
         let (renames, totals) = (Renames::default(), Arc::default());
-        RangeReader { source, position, gaps: Vec::new(), idle_seconds: 0, renames, totals }
+        RangeReader {
+            source,
+            position,
+            gaps: Vec::new(),
+            idle_seconds: 0,
+            renames,
+            totals,
+            doubts: Vec::new(),
+        }
     }
 
     /// Sets the databases to rename.
@@ -130,10 +145,12 @@ impl RangeReader {
             },
         };
         self.idle_seconds = 0;
+        batch.remarks.doubts.append(&mut self.doubts);
         if !self.renames.is_empty() {
             let events = std::mem::take(&mut batch.events).into_iter();
             batch.events =
                 events.map(|event| self.renames.rename_event(event)).collect::<Result<_, Error>>()?;
+            self.renames.rename_remarks(&mut batch.remarks);
         }
         self.position = self.position.max(batch.complete_through);
         Ok(batch)

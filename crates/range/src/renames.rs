@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use binlog_archive::rename_databases;
-use binlog_catalog::{Database, Ddl, Event, SchemaChange, TableRef};
+use binlog_catalog::{Database, Ddl, Event, Remarks, SchemaChange, TableRef};
 
 use crate::error::Error;
 
@@ -19,7 +19,9 @@ impl Renames {
     pub fn parse(pairs: &[String]) -> Result<Self, Error> {
         let mut renames = Renames::default();
         for pair in pairs {
-            let names = pair.split_once(':').map(|(old, new)| (old.trim(), new.trim()));
+            let parts = binlog_cli::split_name(pair, ':');
+            let names = parts.split_first().map(|(old, new)| (old.trim(), new.join(":")));
+            let names = names.as_ref().map(|(old, new)| (*old, new.trim()));
             let Some((old, new)) = names.filter(|(old, new)| !old.is_empty() && !new.is_empty()) else {
                 let text =
                     format!("-rename: {pair:?} is not OLD:NEW, the old and the new name of a database");
@@ -58,6 +60,11 @@ impl Renames {
         self.0.iter().find(|(old, _)| old.eq_ignore_ascii_case(name)).map(|(_, new)| new)
     }
 
+    /// Returns the database that gets this name. None: none does.
+    pub fn old_name(&self, name: &str) -> Option<&str> {
+        self.0.iter().find(|(_, new)| new.eq_ignore_ascii_case(name)).map(|(old, _)| old.as_str())
+    }
+
     /// Renames the databases in an event.
     ///
     /// # Errors
@@ -69,6 +76,17 @@ impl Renames {
                 Ok(Event::Transaction(txn))
             }
             Event::Ddl(ddl) => self.rename_ddl(ddl).map(Event::Ddl),
+        }
+    }
+
+    pub(crate) fn rename_remarks(&self, remarks: &mut Remarks) {
+        for doubt in &mut remarks.doubts {
+            doubt.database =
+                self.new_name(&doubt.database).map_or(doubt.database.clone(), ToString::to_string);
+        }
+        for value in &mut remarks.sequences {
+            let schema = &mut value.sequence.schema;
+            *schema = Arc::clone(self.new_name(schema).unwrap_or(schema));
         }
     }
 

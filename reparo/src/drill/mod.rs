@@ -16,7 +16,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
 
-use binlog_backup::{Backup, BackupFiles, BackupKind};
+use binlog_backup::{Backup, BackupFiles, BackupKind, DumpForm};
 use binlog_catalog::Event;
 use binlog_range::{CheckedRange, Error as RangeError, RangeSettings};
 use binlog_sink::{Destination, Session};
@@ -30,6 +30,7 @@ use self::scratch_file::ScratchFile;
 pub use self::settings::DrillSettings;
 use crate::action_log::ActionLog;
 use crate::error::Error;
+use crate::load::load_and_restore;
 use crate::prove::{ProveReport, ProveSettings};
 use crate::read_events::read_events;
 use crate::restore::settings::{BackupToLoad, DestinationSettings, RestoreSettings};
@@ -73,18 +74,19 @@ pub async fn drill(
     settings: &DrillSettings,
     shutdown: impl Future<Output = ()>,
 ) -> Result<DrillReport, Error> {
-    Box::pin(drill_with_log(settings, shutdown, &mut ActionLog::new(None))).await
+    Box::pin(drill_with_log(settings, &DumpForm::default(), shutdown, &mut ActionLog::new(None))).await
 }
 
 /// Like [`drill`], but adds an entry to `log` before restoring into the server.
 pub(crate) async fn drill_with_log(
     settings: &DrillSettings,
+    form: &DumpForm,
     shutdown: impl Future<Output = ()>,
     log: &mut ActionLog,
 ) -> Result<DrillReport, Error> {
     let started_at = Instant::now();
     tokio::pin!(shutdown);
-    let mut result = Box::pin(run(settings, shutdown, log)).await;
+    let mut result = Box::pin(run(settings, form, shutdown, log)).await;
     let duration = started_at.elapsed();
     let mut metrics = DrillMetrics {
         ended_at: Ts::compose(settings.now.physical() + duration.as_millis() as u64, 0),
@@ -109,6 +111,7 @@ pub(crate) async fn drill_with_log(
 
 async fn run(
     settings: &DrillSettings,
+    form: &DumpForm,
     mut shutdown: Pin<&mut impl Future<Output = ()>>,
     log: &mut ActionLog,
 ) -> Result<DrillReport, Error> {
@@ -139,12 +142,12 @@ async fn run(
             let file = ScratchFile::create(directory)
                 .map_err(|source| Error::TemporaryFile { directory: directory.clone(), source })?;
             let destination = Destination::Sqlite(file.path());
-            Box::pin(rehearse(settings, range, base, destination, shutdown)).await?
+            Box::pin(rehearse(settings, form, range, base, destination, shutdown)).await?
         }
         Some(server) => {
             let mut databases = base.databases.clone();
             if let Some(backup) = &settings.backup {
-                databases.extend(backup_databases(backup)?);
+                databases.extend(backup_databases(backup, range.bounds.after)?);
             }
             let selected = databases.iter().filter(|database| range.tables.needs_database(database));
             for database in selected {
@@ -156,7 +159,7 @@ async fn run(
                 databases.iter().filter_map(|name| Some(range.renames.new_name(name)?.to_string())).collect();
             let scratch = Scratch::reserve(server, &names).await?;
             log.begin(checked_range.range).await;
-            let result = Box::pin(rehearse(settings, range, base, server.clone(), shutdown)).await;
+            let result = Box::pin(rehearse(settings, form, range, base, server.clone(), shutdown)).await;
             // If both the rehearsal and the cleanup fail, return the rehearsal's error.
             let removed = scratch.remove().await;
             let report = result?;
@@ -183,8 +186,8 @@ async fn open_range(settings: &DrillSettings, range: &mut RangeSettings) -> Resu
 }
 
 /// Returns the databases of a backup that reparo can load.
-fn backup_databases(backup: &BackupToLoad) -> Result<Vec<String>, Error> {
-    match Backup::read(&backup.path)?.kind {
+fn backup_databases(backup: &BackupToLoad, tso: CommitTs) -> Result<Vec<String>, Error> {
+    match Backup::read_with_tso(&backup.path, Some(tso))?.kind {
         BackupKind::Directory(dir) => {
             let databases = BackupFiles::read(&dir)?.databases.into_iter();
             Ok(databases.map(|database| database.name).collect())
@@ -199,6 +202,7 @@ fn backup_databases(backup: &BackupToLoad) -> Result<Vec<String>, Error> {
 /// Restores into the scratch database, and compares it.
 async fn rehearse(
     settings: &DrillSettings,
+    form: &DumpForm,
     range: RangeSettings,
     base: BaseTables,
     destination: Destination,
@@ -218,7 +222,7 @@ async fn rehearse(
         refuse_tidb(&destination).await?;
         base.create(&destination, &range.renames, restore.source_compares_bytes().await?).await?;
     }
-    Box::pin(crate::restore_with_backup(&restore, shutdown.as_mut())).await?;
+    Box::pin(load_and_restore(&restore, form, shutdown.as_mut(), &mut ActionLog::new(None))).await?;
     let comparison = ProveSettings { range, destination: Some(destination), memory: settings.memory.clone() };
     Box::pin(crate::prove(&comparison, shutdown)).await
 }

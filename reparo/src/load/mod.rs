@@ -11,6 +11,7 @@ mod progress;
 mod reader;
 mod schema;
 mod selection;
+mod sequence_defaults;
 mod table;
 mod writer;
 
@@ -18,12 +19,13 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use binlog_backup::DumpForm;
 use binlog_range::CheckedRange;
-use binlog_sink::Destination;
-use binlog_types::Range;
+use binlog_sink::{Destination, Doubts};
+use binlog_types::{ByteSize, CommitTs, Range};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval};
@@ -57,12 +59,13 @@ pub async fn restore_with_backup(
     settings: &RestoreSettings,
     shutdown: impl Future<Output = ()>,
 ) -> Result<Summary, Error> {
-    Box::pin(load_and_restore(settings, shutdown, &mut ActionLog::new(None))).await
+    Box::pin(load_and_restore(settings, &DumpForm::default(), shutdown, &mut ActionLog::new(None))).await
 }
 
 /// Like [`restore_with_backup`], but adds an entry to `log` before changing the destination.
 pub(crate) async fn load_and_restore(
     settings: &RestoreSettings,
+    form: &DumpForm,
     shutdown: impl Future<Output = ()>,
     log: &mut ActionLog,
 ) -> Result<Summary, Error> {
@@ -75,14 +78,30 @@ pub(crate) async fn load_and_restore(
     let plan = LoadPlan::open(&settings, backup, destination).await?;
     tracing::info!("{}", plan.description());
     settings.loaded_tables = plan.table_names();
+    let omissions = Doubts::default();
     if plan.loads() {
         log.begin(check_range(&settings).await?).await;
         // `check_range` has logged these notes. Do not log them again.
         settings.range.bounds.notes.clear();
-        Box::pin(load(&settings, &plan, destination, shutdown.as_mut())).await?;
+        let form = tokio::select! {
+            form = read_form(&plan, form.clone()) => form?,
+            () = shutdown.as_mut() => return Err(Error::LoadInterrupted),
+        };
+        let job = Load { settings: &settings, plan: &plan, form, omissions: omissions.clone() };
+        Box::pin(load(&job, destination, shutdown.as_mut())).await?;
         settings.is_newly_loaded = true;
     }
-    let summary = Box::pin(restore_with_log(&settings, shutdown, log)).await?;
+    let mut summary = match Box::pin(restore_with_log(&settings, shutdown, log)).await {
+        Err(Error::LiveDestination { rows }) if settings.is_newly_loaded => {
+            let why = format!(
+                "it lacks rows that the binlogs change, or has other values: {rows}. Was it made with --no-data, --where or \
+                 --consistency none? Drop its databases in the destination, and use a complete backup"
+            );
+            return Err(Error::CannotLoad { why });
+        }
+        restored => restored?,
+    };
+    summary.add_doubts(&omissions);
     let mut table = LoadTable::connect(destination).await?;
     table.forget().await?;
     table.close().await;
@@ -123,13 +142,50 @@ async fn check_range(settings: &RestoreSettings) -> Result<Range, Error> {
     Ok(range.range)
 }
 
+/// What all steps of a load need.
+struct Load<'a> {
+    settings: &'a RestoreSettings,
+    plan: &'a LoadPlan,
+    form: DumpForm,
+    /// Collects the views, sequences and defaults that the destination does not get.
+    omissions: Doubts,
+}
+
+/// Finds out how the backup writes its values, as far as the user has not said so.
+async fn read_form(plan: &LoadPlan, given: DumpForm) -> Result<DumpForm, Error> {
+    let Some(backup) = plan.backup.clone().filter(|backup| !backup.files.has_checksums) else {
+        return Ok(given);
+    };
+    let (bytes_read, total) = (Arc::new(AtomicU64::new(0)), ByteSize(backup.bytes()));
+    let counter = Arc::clone(&bytes_read);
+    let (sender, mut result) = tokio::sync::oneshot::channel();
+    // Not a task of the runtime, which would wait for it after a signal.
+    std::thread::spawn(move || {
+        sender.send(given.complete(backup.data_files().into_iter().map(|(_, file)| file), &counter))
+    });
+    loop {
+        let Ok(form) = tokio::time::timeout(Duration::from_secs(5), &mut result).await else {
+            let read = ByteSize(bytes_read.load(Ordering::Relaxed));
+            tracing::info!(
+                "finding out how the backup writes its values: {read} of {total}. -backup-escapes and -backup-null save this"
+            );
+            continue;
+        };
+        let form = form.map_err(|_| Error::ReaderPanicked { position: CommitTs::ZERO })??;
+        if form.has_escapes == Some(false) {
+            tracing::info!("the backup has no escapes, as with Dumpling's --escape-backslash=false");
+        }
+        return Ok(form);
+    }
+}
+
 /// Loads the backup while the destination is locked against other restores.
 async fn load(
-    settings: &RestoreSettings,
-    plan: &LoadPlan,
+    job: &Load<'_>,
     destination: &Destination,
     shutdown: Pin<&mut impl Future<Output = ()>>,
 ) -> Result<(), Error> {
+    let Load { settings, plan, .. } = job;
     let Some(backup) = &plan.backup else { return Ok(()) };
     let mut lock = RestoreTable::open(destination).await?;
     let mut table = LoadTable::connect(destination).await?;
@@ -139,7 +195,7 @@ async fn load(
         if decision == Decision::Load {
             table.save_start(&plan.identity).await?;
         }
-        let work = load_tables(settings, plan, backup, destination, &mut table);
+        let work = load_tables(job, backup, destination, &mut table);
         run_locked(Box::pin(work), &mut lock, shutdown).await?;
     }
     for file in &backup.files.unsupported_files {
@@ -152,18 +208,18 @@ async fn load(
 
 /// Loads everything that earlier runs have not loaded, and counts the rows.
 async fn load_tables(
-    settings: &RestoreSettings,
-    plan: &LoadPlan,
+    job: &Load<'_>,
     backup: &Arc<SelectedBackup>,
     destination: &Destination,
     table: &mut LoadTable,
 ) -> Result<(), Error> {
     let started_at = Instant::now();
-    create_tables(settings, plan, backup, destination, table).await?;
-    load_rows(settings, plan, backup, destination, table).await?;
+    let Load { settings, plan, .. } = job;
+    create_tables(job, backup, destination, table).await?;
+    load_rows(job, backup, destination, table).await?;
     let rows = check_rows(plan, backup, table).await?;
-    let mut schema = SchemaWriter::open(settings, destination).await?;
-    let created = schema.create_other_objects(backup).await;
+    let mut schema = SchemaWriter::open(settings, destination, job.omissions.clone()).await?;
+    let created = schema.create_views(backup).await;
     schema.close().await;
     created?;
     table.save_end().await?;
@@ -188,15 +244,14 @@ async fn run_locked(
 }
 
 async fn create_tables(
-    settings: &RestoreSettings,
-    plan: &LoadPlan,
+    job @ Load { settings, plan, .. }: &Load<'_>,
     backup: &SelectedBackup,
     destination: &Destination,
     table: &mut LoadTable,
 ) -> Result<(), Error> {
     let names: Vec<String> = plan.tables.iter().map(|table| table.name.0.clone()).collect();
     let (databases, tables) = (table.databases().await?, table.existing_tables(&names).await?);
-    let mut schema = SchemaWriter::open(settings, destination).await?;
+    let mut schema = SchemaWriter::open(settings, destination, job.omissions.clone()).await?;
     let created = schema.create_tables(backup, &databases, &tables).await;
     schema.close().await;
     created
@@ -204,8 +259,7 @@ async fn create_tables(
 
 /// Writes all rows that earlier runs have not written.
 async fn load_rows(
-    settings: &RestoreSettings,
-    plan: &LoadPlan,
+    Load { settings, plan, form, .. }: &Load<'_>,
     backup: &Arc<SelectedBackup>,
     destination: &Destination,
     table: &mut LoadTable,
@@ -218,7 +272,7 @@ async fn load_rows(
         columns.push(if has_csv { table.columns(&target.name).await? } else { Vec::new() });
     }
     let committed = Arc::new(CommittedFiles::new(&loaded));
-    let files = Arc::new(FilesToRead::new(Arc::clone(backup), columns, loaded));
+    let files = Arc::new(FilesToRead::new(Arc::clone(backup), columns, form.clone(), loaded));
     let mut progress = LoadProgress::new(files.bytes_read.load(Ordering::Relaxed), backup.bytes());
     let names = Arc::new(plan.tables.iter().map(|table| table.name.clone()).collect::<Vec<_>>());
     let destination = with_time_zone(destination, backup.time_zone.as_deref());

@@ -43,7 +43,7 @@ impl LoadPlan {
             let why = "SQLite cannot run its SQL. Use -into mysql://…, or add -loaded to write only the binlogs after the backup";
             return Err(Error::CannotLoad { why: why.to_owned() });
         }
-        let position = Backup::read(&backup.path)?;
+        let position = Backup::read_with_tso(&backup.path, Some(settings.range.bounds.after))?;
         let mut plan = LoadPlan {
             decision: Decision::AlreadyLoaded("-loaded says so"),
             backup: None,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
-use binlog_backup::{Batch, BatchReader};
+use binlog_backup::{Batch, BatchReader, DumpForm};
 use tokio::sync::mpsc::Sender;
 
 use super::selection::SelectedBackup;
@@ -26,6 +26,7 @@ pub(super) struct FilesToRead {
     pub(super) backup: Arc<SelectedBackup>,
     /// The columns of each table in the destination.
     pub(super) columns: Vec<Vec<String>>,
+    form: DumpForm,
     pub(super) loaded: LoadedParts,
     /// The numbers of the files, in the order of reading.
     order: Vec<usize>,
@@ -35,7 +36,12 @@ pub(super) struct FilesToRead {
 }
 
 impl FilesToRead {
-    pub(super) fn new(backup: Arc<SelectedBackup>, columns: Vec<Vec<String>>, loaded: LoadedParts) -> Self {
+    pub(super) fn new(
+        backup: Arc<SelectedBackup>,
+        columns: Vec<Vec<String>>,
+        form: DumpForm,
+        loaded: LoadedParts,
+    ) -> Self {
         let files = backup.data_files();
         let mut order: Vec<usize> =
             (0..files.len()).filter(|file| !loaded.files.contains_key(file)).collect();
@@ -44,7 +50,7 @@ impl FilesToRead {
         let complete = loaded.files.keys().filter_map(|file| Some(files.get(*file)?.1.bytes)).sum();
         let bytes_read = Arc::new(AtomicU64::new(complete));
         drop(files);
-        FilesToRead { backup, columns, loaded, order, next: AtomicUsize::new(0), bytes_read }
+        FilesToRead { backup, columns, form, loaded, order, next: AtomicUsize::new(0), bytes_read }
     }
 
     /// Reads files from the queue until it is empty or the writers stop. Runs on its own thread.
@@ -68,8 +74,13 @@ impl FilesToRead {
             return Ok(());
         };
         let send = |part| sender.blocking_send(Ok(part)).map_err(|_| Error::ReceiverClosed);
-        let mut reader =
-            BatchReader::open(definition, data_file, columns.clone(), Arc::clone(&self.bytes_read))?;
+        let mut reader = BatchReader::open(
+            definition,
+            data_file,
+            columns.clone(),
+            self.form.clone(),
+            Arc::clone(&self.bytes_read),
+        )?;
         if let (Some(found), Some(expected)) = (reader.time_zone()?, &self.backup.time_zone)
             && found != *expected
         {

@@ -6,30 +6,34 @@ use binlog_archive::rename_databases;
 use binlog_backup::OtherObject;
 use binlog_catalog::Ddl;
 use binlog_catalog::sql::tokens;
-use binlog_sink::{Destination, TableMapper};
+use binlog_sink::{Destination, Doubts, TableMapper};
 use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs};
 
 use super::decision::TableToLoad;
 use super::selection::SelectedBackup;
+use super::sequence_defaults::without_missing;
 use crate::error::Error;
+use crate::flashback::quoted as quote_name;
 use crate::restore::settings::RestoreSettings;
 
 /// Creates schema objects in the destination, adapting the statements to that server.
 pub(super) struct SchemaWriter<'a> {
     settings: &'a RestoreSettings,
     mapper: TableMapper,
+    omissions: Doubts,
 }
 
 impl<'a> SchemaWriter<'a> {
     pub(super) async fn open(
         settings: &'a RestoreSettings,
         destination: &Destination,
+        omissions: Doubts,
     ) -> Result<Self, Error> {
         let mapper = TableMapper::open(destination, settings.source_compares_bytes().await?).await?;
-        Ok(SchemaWriter { settings, mapper })
+        Ok(SchemaWriter { settings, mapper: mapper.with_doubts(omissions.clone()), omissions })
     }
 
-    /// Creates the databases, and all tables that are not in `existing_tables`.
+    /// Creates the databases, the sequences, and all tables that are not in `existing_tables`.
     pub(super) async fn create_tables(
         &mut self,
         backup: &SelectedBackup,
@@ -49,35 +53,81 @@ impl<'a> SchemaWriter<'a> {
             };
             self.run(&database.name, &database.name, statement).await?;
         }
+        let sequences = self.create_sequences(backup).await?;
         for table in &backup.files.tables {
             let target = TableToLoad::new(&table.database, &table.name, None, renames);
             if existing_tables.contains(&target.lowercase_name()) {
                 continue;
             }
             let name = format!("{}.{}", table.database, table.name);
-            let statement = format!("use {}; {}", quote_name(&table.database), table.statement);
+            let (statement, missing) =
+                without_missing(&table.statement, |name| sequences.contains(&name.to_lowercase()));
+            for sequence in missing {
+                self.omit(format!("{name} has no default from the sequence {sequence}, which the backup or the destination lacks"));
+            }
+            let statement = format!("use {}; {statement}", quote_name(&table.database));
             self.run(&name, &table.database, statement).await?;
         }
         Ok(())
     }
 
-    /// Creates views and sequences. Skips an object with a warning if the destination rejects it, because no rows
-    /// depend on it.
-    pub(super) async fn create_other_objects(&mut self, backup: &SelectedBackup) -> Result<(), Error> {
-        for object in in_order_of_use(&backup.files.other_objects) {
-            let name = format!("{}.{}", object.database, object.name);
-            let statement = format!("use {}; {}", quote_name(&object.database), object.statement);
-            match self.run(&name, &object.database, statement).await {
-                Err(Error::LoadFailed { source, .. }) if !source.is_retryable() => {
-                    tracing::warn!("{name} is not created, because the destination refuses it: {source}");
+    /// Creates the sequences, and lets them continue after their last values. Returns their names in lower case.
+    async fn create_sequences(&mut self, backup: &SelectedBackup) -> Result<HashSet<String>, Error> {
+        let mut created = HashSet::new();
+        for object in backup.files.other_objects.iter().filter(|object| object.is_sequence) {
+            let database = self
+                .settings
+                .range
+                .renames
+                .new_name(&object.database)
+                .map_or(&*object.database, |new| &**new);
+            let (name, failed) =
+                (format!("{}.{}", quote_name(database), quote_name(&object.name)), |source| {
+                    Error::LoadFailed { object: object.name.clone(), source }
+                });
+            if !self.mapper.session().has_sequences() {
+                self.omit(format!(
+                    "the sequence {name} is not created, because the destination has no sequences"
+                ));
+                continue;
+            }
+            self.create_if_possible(object).await?;
+            let session = self.mapper.session();
+            if session.has_table(database, &object.name).await.map_err(failed)? {
+                if let Some(value) = object.last_value {
+                    session.fetch_texts(&format!("SELECT SETVAL({name}, {value})")).await.map_err(failed)?;
                 }
-                Err(Error::NotCreated { why, .. }) => {
-                    tracing::warn!("{name} is not created, because the destination refuses it: {why}");
-                }
-                result => result?,
+                created.insert(object.name.to_lowercase());
             }
         }
+        Ok(created)
+    }
+
+    pub(super) async fn create_views(&mut self, backup: &SelectedBackup) -> Result<(), Error> {
+        for view in
+            in_order_of_use(&backup.files.other_objects).into_iter().filter(|object| !object.is_sequence)
+        {
+            self.create_if_possible(view).await?;
+        }
         Ok(())
+    }
+
+    /// Leaves the object out if the destination rejects it, because no rows depend on it.
+    async fn create_if_possible(&mut self, object: &OtherObject) -> Result<(), Error> {
+        let name = format!("{}.{}", object.database, object.name);
+        let statement = format!("use {}; {}", quote_name(&object.database), object.statement);
+        let why = match self.run(&name, &object.database, statement).await {
+            Err(Error::LoadFailed { source, .. }) if !source.is_retryable() => source.to_string(),
+            Err(Error::NotCreated { why, .. }) => why,
+            result => return result,
+        };
+        self.omit(format!("{name} is not created, because the destination refuses it: {why}"));
+        Ok(())
+    }
+
+    fn omit(&self, text: String) {
+        tracing::warn!("{text}");
+        self.omissions.add_omission(text);
     }
 
     /// Runs a CREATE statement, after applying `-rename` to its database names.
@@ -140,10 +190,6 @@ fn visit<'a>(
     sorted.push(&objects[index]);
 }
 
-fn quote_name(name: &str) -> String {
-    format!("`{}`", name.replace('`', "``"))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -154,6 +200,8 @@ mod tests {
             database: "d".to_owned(),
             name: name.to_owned(),
             statement: format!("CREATE VIEW `{name}` AS {query}"),
+            is_sequence: false,
+            last_value: None,
         };
         let views = [
             view("a", "SELECT * FROM `d`.`b`"),

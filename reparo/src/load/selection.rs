@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use binlog_backup::{BackupFiles, BackupTable, BatchReader, DataFile};
+use binlog_backup::{BackupFiles, BackupTable, BatchReader, DataFile, DumpForm};
 use binlog_catalog::sql::tokens;
 use binlog_range::RangeSettings;
 use sha2::{Digest as _, Sha256};
@@ -63,7 +63,8 @@ fn find_time_zone(dir: &Path, files: &BackupFiles, given: &str) -> Result<Option
     let Some((table, file)) = tables.next().and_then(|table| Some((table, table.files.first()?))) else {
         return Ok(None);
     };
-    let in_file = BatchReader::open(table, file, Vec::new(), Arc::default())?.time_zone()?;
+    let in_file =
+        BatchReader::open(table, file, Vec::new(), DumpForm::default(), Arc::default())?.time_zone()?;
     match (in_file, given) {
         (Some(zone), "") => Ok(Some(zone)),
         (None, "") if files.has_checksums => Ok(Some(UTC.to_owned())),

@@ -16,8 +16,10 @@ mod report;
 use std::future::Future;
 
 use binlog_catalog::{Event, TableFilter};
+use binlog_pull::EventBatch;
 use binlog_range::{CheckedRange, RangeSettings};
-use binlog_sink::{Destination, Session};
+use binlog_sink::{Destination, Doubts, Session};
+use binlog_types::Doubt;
 
 pub use digest::TableDigest;
 pub use report::{ProveReport, TableComparison};
@@ -28,7 +30,8 @@ use lineage::Lineage;
 
 use crate::error::Error;
 use crate::net_changes::MemoryLimits;
-use crate::read_events::read_events;
+use crate::read_events::{follow_batch, read_batches};
+use crate::restore::table::SCHEMA;
 use crate::summary::Summary;
 
 /// The range, and the database to compare with it.
@@ -85,6 +88,17 @@ pub async fn prove(
     } else {
         read_range(&range, shutdown, &mut report, |event| expected.add_event(event)).await?;
     }
+    // The reasons may lie before the range, or in what the destination did with its DDL.
+    for (schema, checkpoint) in [(SCHEMA, "checkpoint"), ("tidb_binlog", "checkpoint")] {
+        let saved = Doubts::of_checkpoint(destination, schema, checkpoint, range.feed.cluster())
+            .await
+            .map_err(sink_error)?;
+        let selected = Doubts::default();
+        let is_selected =
+            |doubt: &Doubt| doubt.database == Doubt::ANY || filter.allows(&doubt.database, &doubt.table);
+        saved.list().into_iter().filter(is_selected).for_each(|doubt| selected.add(doubt));
+        report.summary.add_doubts(&selected);
+    }
     let report = compare::compare(expected, &mut session, report, position).await;
     session.close().await;
     report
@@ -101,11 +115,17 @@ async fn read_range(
         return Ok(());
     }
     let mut reader = range.open_reader().await?;
-    let add_event = |event: &Event| {
-        report.add_event(event);
-        each(event).map(|()| true)
+    let doubts = Doubts::default();
+    let add_batch = |batch: EventBatch| {
+        follow_batch(&doubts, &batch);
+        for event in &batch.events {
+            report.add_event(event);
+            each(event)?;
+        }
+        Ok(true)
     };
-    read_events(range.range, &mut reader, "reading", shutdown, add_event).await?;
+    read_batches(range.range, &mut reader, "reading", shutdown, add_batch).await?;
+    report.summary.add_doubts(&doubts);
     report.summary.gaps.extend_from_slice(reader.gaps());
     Ok(())
 }

@@ -33,11 +33,12 @@ impl ProveReport {
         ProveReport { summary, ..ProveReport::default() }
     }
 
-    /// Whether the destination matches the binlogs. False if no row could be compared. True if no destination was
+    /// Whether the destination matches the binlogs. False if no row could be compared, or a table is in doubt. True if no destination was
     /// given.
     pub fn matches(&self) -> bool {
         self.comparisons.as_ref().is_none_or(|tables| tables.values().all(TableComparison::matches))
             && !self.compared_nothing()
+            && (self.comparisons.is_none() || self.summary.tables_in_doubt().next().is_none())
     }
 
     /// Whether the range has rows, but none of them could be compared.
@@ -56,6 +57,9 @@ impl ProveReport {
         let verdict = match (differs, self.compared_nothing()) {
             (true, _) => "THE DESTINATION DIFFERS from the binlogs",
             (false, true) => "NOTHING WAS COMPARED",
+            (false, false) if !self.matches() => {
+                "THE DESTINATION MAY DIFFER from the source: the binlogs do not have all rows of the tables IN DOUBT"
+            }
             (false, false) => "the destination is as it should be",
         };
         match self.uncompared_rows {

@@ -6,7 +6,7 @@ use binlog_archive::has_definition;
 use binlog_catalog::{Event, Transaction};
 use binlog_pull::EventBatch;
 use binlog_range::{CheckedRange, RangeFeed};
-use binlog_sink::{Checkpoint, TableMapper};
+use binlog_sink::{Checkpoint, Doubts, TableMapper};
 use binlog_types::{CommitTs, SchemaVersion, SourceGap, TableId, local_time};
 use tokio::time::Instant;
 
@@ -31,7 +31,7 @@ pub(crate) struct DatabaseWriter {
     /// Only set if events may lack their definitions.
     table_mapper: Option<TableMapper>,
     /// An interrupted run may have executed the next DDL already.
-    in_doubt: bool,
+    unsure: bool,
     schema_version: SchemaVersion,
     saved_at: Instant,
 }
@@ -53,7 +53,11 @@ impl DatabaseWriter {
             keep_locked(&mut state.restore_table, find).await?;
         }
         let table_mapper = match settings.range.source.may_lack_definitions() {
-            true => Some(TableMapper::open(&state.destination, settings.old_collations).await?),
+            true => Some(
+                TableMapper::open(&state.destination, settings.old_collations)
+                    .await?
+                    .with_doubts(sink.doubts().clone()),
+            ),
             false => None,
         };
         let start = range.range.after;
@@ -73,11 +77,15 @@ impl DatabaseWriter {
             net_writer,
             restore_table: state.restore_table,
             table_mapper,
-            in_doubt: resume_point.is_resumed,
+            unsure: resume_point.is_resumed,
             schema_version: resume_point.schema_version,
             saved_at: Instant::now(),
             resume_point,
         })
+    }
+
+    pub(crate) fn doubts(&self) -> Doubts {
+        self.queue.sink.doubts().clone()
     }
 
     pub(crate) async fn save_gaps(&mut self, gaps: &[SourceGap]) -> Result<(), Error> {
@@ -107,6 +115,7 @@ impl DatabaseWriter {
     /// [`DatabaseWriter::apply`].
     pub(crate) fn add_range_start(&mut self, range_start: RangeStart) {
         self.keep_rows_of_recovered_tables(range_start.recovered_later);
+        self.queue.sink.add_remarks(range_start.remarks);
         self.schema_version = self.schema_version.max(range_start.schema_version);
         if let Some(net_writer) = &mut self.net_writer {
             net_writer.add_range_start(range_start.images);
@@ -116,6 +125,7 @@ impl DatabaseWriter {
     /// Applies a batch in the background. Once it is durable, everything at or below `through` is restored.
     pub(crate) async fn apply(&mut self, mut batch: EventBatch, through: CommitTs) -> Result<(), Error> {
         self.schema_version = self.schema_version.max(batch.schema_version);
+        self.queue.sink.add_remarks(std::mem::take(&mut batch.remarks));
         let events = std::mem::take(&mut batch.events);
         let has_ddl = events.iter().any(|event| matches!(event, Event::Ddl(_)));
         if self.table_mapper.is_some() {
@@ -193,14 +203,14 @@ impl DatabaseWriter {
                     self.queue.finish_batches().await?;
                     self.save_checkpoint(before, false).await?;
                     if let Some(mapper) = &mut self.table_mapper {
-                        mapper.run_ddl(&ddl, self.in_doubt).await?;
+                        mapper.run_ddl(&ddl, self.unsure).await?;
                         self.queue.sink.reread_tables();
                     }
                     self.queue.durable_through = ddl.commit_ts;
                     self.save_checkpoint(ddl.commit_ts, false).await?;
                 }
             }
-            self.in_doubt = false;
+            self.unsure = false;
         }
         self.queue.submit(rows, batch, through).await
     }

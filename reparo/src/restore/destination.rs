@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use binlog_pull::EventBatch;
 use binlog_range::CheckedRange;
+use binlog_sink::Doubts;
 use binlog_types::{CommitTs, SourceGap, TableId};
 
 use super::database::DatabaseWriter;
@@ -11,12 +12,13 @@ use super::range_start::RangeStart;
 use super::settings::{DestinationSettings, RestoreSettings};
 use super::state::{RestoreState, ResumePoint};
 use crate::error::Error;
+use crate::read_events::follow_batch;
 use crate::text::TextWriter;
 
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) enum RestoreOutput {
-    Text(TextWriter),
+    Text(TextWriter, Doubts),
     Database(Box<DatabaseWriter>),
 }
 
@@ -36,13 +38,21 @@ impl RestoreOutput {
             DestinationSettings::Database(_) => return Err(Error::ContinueNeedsDatabase),
         };
         writer.write_header(range.range)?;
-        Ok(RestoreOutput::Text(writer))
+        Ok(RestoreOutput::Text(writer, Doubts::default()))
+    }
+
+    /// The tables in doubt. They are complete after [`RestoreOutput::finish`].
+    pub(crate) fn doubts(&self) -> Doubts {
+        match self {
+            RestoreOutput::Text(_, doubts) => doubts.clone(),
+            RestoreOutput::Database(database) => database.doubts(),
+        }
     }
 
     pub(crate) async fn save_gaps(&mut self, gaps: &[SourceGap]) -> Result<(), Error> {
         match self {
             RestoreOutput::Database(database) => database.save_gaps(gaps).await,
-            RestoreOutput::Text(_) => Ok(()),
+            RestoreOutput::Text(..) => Ok(()),
         }
     }
 
@@ -50,7 +60,7 @@ impl RestoreOutput {
     pub(crate) async fn save_first_event(&mut self, commit_ts: CommitTs) -> Result<(), Error> {
         match self {
             RestoreOutput::Database(database) => database.save_first_event(commit_ts).await,
-            RestoreOutput::Text(_) => Ok(()),
+            RestoreOutput::Text(..) => Ok(()),
         }
     }
 
@@ -60,7 +70,7 @@ impl RestoreOutput {
             RestoreOutput::Database(database) if !tables.is_empty() => {
                 database.keep_rows_of_recovered_tables(tables)
             }
-            RestoreOutput::Database(_) | RestoreOutput::Text(_) => {}
+            RestoreOutput::Database(_) | RestoreOutput::Text(..) => {}
         }
     }
 
@@ -75,7 +85,10 @@ impl RestoreOutput {
     /// restored.
     pub(crate) async fn apply(&mut self, batch: EventBatch, through: CommitTs) -> Result<(), Error> {
         match self {
-            RestoreOutput::Text(writer) => writer.write(&batch.events),
+            RestoreOutput::Text(writer, doubts) => {
+                follow_batch(doubts, &batch);
+                writer.write(&batch.events)
+            }
             RestoreOutput::Database(database) => database.apply(batch, through).await,
         }
     }
@@ -88,7 +101,7 @@ impl RestoreOutput {
     /// Waits until a database has written more batches, and releases their memory. Cancel safe.
     pub(crate) async fn wait_for_progress(&mut self) -> Result<(), Error> {
         match self {
-            RestoreOutput::Text(_) => Ok(()),
+            RestoreOutput::Text(..) => Ok(()),
             RestoreOutput::Database(database) => database.wait_for_progress().await,
         }
     }
@@ -96,7 +109,7 @@ impl RestoreOutput {
     /// Writes the collected last images to the database. Call this at the end of the range.
     pub(crate) async fn write_collected_rows(&mut self, position: CommitTs) -> Result<(), Error> {
         match self {
-            RestoreOutput::Text(_) => Ok(()),
+            RestoreOutput::Text(..) => Ok(()),
             RestoreOutput::Database(database) => database.write_collected_rows(position).await,
         }
     }
@@ -105,7 +118,7 @@ impl RestoreOutput {
     /// to `apply`.
     pub(crate) fn restored_through(&self, position: CommitTs) -> CommitTs {
         match self {
-            RestoreOutput::Text(_) => position,
+            RestoreOutput::Text(..) => position,
             RestoreOutput::Database(database) => database.restored_through().unwrap_or(position),
         }
     }
@@ -113,7 +126,7 @@ impl RestoreOutput {
     /// Waits until everything is written, and closes.
     pub(crate) async fn finish(self, position: CommitTs) -> Result<(), Error> {
         match self {
-            RestoreOutput::Text(mut writer) => writer.finish(),
+            RestoreOutput::Text(mut writer, _) => writer.finish(),
             RestoreOutput::Database(database) => database.finish(position).await,
         }
     }
@@ -121,7 +134,7 @@ impl RestoreOutput {
     pub(crate) async fn abandon(self) {
         let closing = async {
             match self {
-                RestoreOutput::Text(mut writer) => {
+                RestoreOutput::Text(mut writer, _) => {
                     if let Err(error) = writer.abandon() {
                         tracing::warn!(%error, "closing the destination failed as well");
                     }

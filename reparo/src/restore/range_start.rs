@@ -1,6 +1,6 @@
 //! Collects rows while reparo compares the range with the destination, so that the restore need not read them again.
 
-use binlog_catalog::Event;
+use binlog_catalog::{Event, Remarks};
 use binlog_pull::EventBatch;
 use binlog_types::{CommitTs, SchemaVersion, TableId};
 
@@ -17,6 +17,7 @@ pub(crate) struct RangeStart {
     pub(super) counts: Counts,
     pub(super) schema_version: SchemaVersion,
     pub(super) recovered_later: Vec<TableId>,
+    pub(super) remarks: Remarks,
     /// Whether events above `through` are collected, too.
     has_events_above: bool,
     /// Whether a change could not be collected.
@@ -33,6 +34,7 @@ impl RangeStart {
             counts: Counts::default(),
             schema_version: SchemaVersion(0),
             recovered_later: Vec::new(),
+            remarks: Remarks::default(),
             has_events_above: false,
             is_incomplete: false,
             is_finished: false,
@@ -55,6 +57,7 @@ impl RangeStart {
         self.has_events_above = batch.has_events_above;
         self.schema_version = batch.schema_version;
         self.recovered_later.extend(batch.recovered_later);
+        self.remarks.append(batch.remarks);
         for event in batch.events {
             if let Event::Transaction(transaction) = event {
                 self.is_incomplete |= !self.images.add_transaction(transaction)?.is_empty();

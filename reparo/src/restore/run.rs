@@ -9,6 +9,7 @@ use binlog_types::{CommitTs, Range};
 use tokio::time::Instant;
 
 use super::destination::RestoreOutput;
+use super::foreign_keys::drop_from_copies;
 use super::last_images::LastImages;
 use super::next_ddl::NextDdlFinder;
 use super::range_start::RangeStart;
@@ -92,6 +93,7 @@ pub(crate) async fn restore_with_log(
     }
     log.begin(summary.range).await;
     let mut destination = Box::pin(RestoreOutput::open(settings, database, &checked_range)).await?;
+    let doubts = destination.doubts();
     if let Some(range_start) = range_start {
         summary.counts = range_start.counts;
         // Read only the rest. It may be empty.
@@ -122,6 +124,12 @@ pub(crate) async fn restore_with_log(
         Ok(position) => {
             Box::pin(destination.finish(position)).await?;
             summary.range.through = position;
+            summary.add_doubts(&doubts);
+            if let Some(database) = settings.database() {
+                let notes =
+                    Box::pin(drop_from_copies(database, &settings.range, checked_range.feed.cluster())).await;
+                summary.notes.extend(notes.map_err(|source| Error::Sink { position, source })?);
+            }
         }
         Err(error) => {
             // Return the error that ended the restore, not one from closing the destination. Everything restored so far
@@ -211,6 +219,7 @@ impl Restorer<'_> {
             let stop_position = self.truncate_at_next_ddl(&mut batch);
             if let Some(stop_position) = stop_position {
                 position = stop_position;
+                batch.remarks.truncate(position);
             }
             if self.first_commit_ts.is_none()
                 && let Some(first_commit_ts) = batch.events.first().map(Event::commit_ts)

@@ -156,7 +156,7 @@ impl ResumePoint {
         if self.restart {
             state.restore_table.delete_all().await?;
         }
-        state.restore_table.save_start(&mut self.row).await?;
+        state.restore_table.save_start(&mut self.row, settings.continue_last).await?;
         open_sink(&state.destination, settings, range).await
     }
 

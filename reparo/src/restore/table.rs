@@ -20,6 +20,8 @@ use crate::error::Error;
 /// The schema of everything that a restore saves in its destination.
 pub(crate) const SCHEMA: &str = "tidb_binlog_reparo";
 const RESTORE_TABLE: &str = "restore";
+/// The sink's table with the tables in doubt.
+const DOUBTS_TABLE: &str = "checkpoint_doubts";
 /// The table that remembers undos with `-batch`. Restores leave it alone.
 pub(crate) const UNDO_TABLE: &str = "undo";
 /// The action log. Restores leave it alone, too.
@@ -181,17 +183,18 @@ impl RestoreTable {
 
     /// Deletes everything that earlier restores saved, even if it is unreadable.
     pub(crate) async fn delete_all(&mut self) -> Result<(), Error> {
-        self.drop_tables(true).await?;
+        self.drop_tables(&[]).await?;
         self.create().await
     }
 
     /// Records the start of a new restore, and deletes the progress of earlier ones. Writes the row first, so that
     /// `-continue` still finds the start after a crash between the two steps.
-    pub(crate) async fn save_start(&mut self, row: &mut RestoreRow) -> Result<(), Error> {
+    pub(crate) async fn save_start(&mut self, row: &mut RestoreRow, keeps_doubts: bool) -> Result<(), Error> {
         self.forget_killed_drill().await?;
         row.stage = Stage::Requested;
         self.write_row(row).await?;
-        self.drop_tables(false).await?;
+        self.drop_tables(if keeps_doubts { &[RESTORE_TABLE, DOUBTS_TABLE] } else { &[RESTORE_TABLE] })
+            .await?;
         row.stage = Stage::Started;
         self.write_row(row).await
     }
@@ -218,8 +221,8 @@ impl RestoreTable {
         self.execute(&format!("DO RELEASE_LOCK('{DRILL_LOCK}')")).await
     }
 
-    /// Drops the sink's tables. If `drop_restore_table` is set, drops the restore table, too.
-    async fn drop_tables(&mut self, drop_restore_table: bool) -> Result<(), Error> {
+    /// Drops the sink's tables. Also drops the restore table, unless it is `kept`.
+    async fn drop_tables(&mut self, kept: &[&str]) -> Result<(), Error> {
         let sql = if self.session.is_sqlite() {
             format!(
                 "SELECT substr(name, {}) FROM sqlite_master WHERE type = 'table' AND name LIKE '{SCHEMA}.%'",
@@ -232,7 +235,7 @@ impl RestoreTable {
         for name in rows.into_iter().filter_map(|row| row.into_iter().next().flatten()) {
             let is_of_restore = ![UNDO_TABLE, ACTIONS_TABLE, DRILL_TABLE].contains(&name.as_str())
                 && !LOAD_TABLES.contains(&name.as_str());
-            if is_of_restore && (drop_restore_table || name != RESTORE_TABLE) {
+            if is_of_restore && !kept.contains(&name.as_str()) {
                 let table = self.session.quoted_table_name(SCHEMA, &name);
                 self.execute(&format!("DROP TABLE {table}")).await?;
             }

@@ -6,7 +6,7 @@ mod settings;
 
 use std::path::PathBuf;
 
-use binlog_backup::{Backup, BackupKind, find_backups};
+use binlog_backup::{Backup, BackupFiles, BackupKind, find_backups};
 use binlog_range::{RangeFeed, RangeSettings, UnreachablePump};
 use binlog_types::Range;
 
@@ -65,11 +65,25 @@ fn read_backups(paths: &[PathBuf]) -> Result<Vec<ReadBackup>, Error> {
     let mut backups = Vec::new();
     for path in paths {
         for backup in find_backups(path)? {
-            let read = Backup::read(&backup);
+            let read = Backup::read(&backup).and_then(with_loadable_files);
             backups.push((backup, read));
         }
     }
     Ok(backups)
+}
+
+/// Checks that a restore could load the files of a dump. Reads no rows.
+fn with_loadable_files(backup: Backup) -> Result<Backup, binlog_backup::Error> {
+    let BackupKind::Directory(path) = &backup.kind else { return Ok(backup) };
+    let files = BackupFiles::read(path)?;
+    if !files.has_checksums
+        && !files.tables.is_empty()
+        && files.tables.iter().all(|table| table.files.is_empty())
+    {
+        let why = "it has tables, but no file with rows. Was it made with --no-data?".to_owned();
+        return Err(binlog_backup::Error::Invalid { path: path.clone(), why });
+    }
+    Ok(backup)
 }
 
 /// Determines how far the binlogs can roll `backup` forward.

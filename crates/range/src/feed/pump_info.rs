@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use binlog_cluster::{EmbeddedCluster, NodeKind, NodeState, NodeStatus, PdClient, Registry};
+use binlog_cluster::{EmbeddedCluster, Import, NodeKind, NodeState, NodeStatus, PdClient, Registry};
 use binlog_proto::store::{HelloResponse, StatsResponse};
 use binlog_pull::{ConnectOptions, Member, PumpClient};
 use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, SourceGap, StoreUuid, Ts};
@@ -78,12 +78,18 @@ impl UnreachablePump {
     }
 }
 
-/// Reads the registry. Returns the pumps to read, and the offline pumps, each with the time of its last update. Omits pumps whose store is
-/// in `stores`.
-pub(super) async fn list_pumps(
-    cluster: &ClusterAccess,
-    stores: &Stores,
-) -> Result<(Vec<NodeStatus>, Vec<(NodeId, Ts)>), Error> {
+/// What the registry says.
+#[derive(Default)]
+pub(super) struct Registered {
+    /// The pumps to read.
+    pub(super) nodes: Vec<NodeStatus>,
+    /// The offline pumps, each with the time of its last update.
+    pub(super) offline: Vec<(NodeId, Ts)>,
+    pub(super) imports: Vec<Import>,
+}
+
+/// Reads the registry. Omits pumps whose store is in `stores`.
+pub(super) async fn read_registry(cluster: &ClusterAccess, stores: &Stores) -> Result<Registered, Error> {
     let registry = if cluster.cluster_dir.as_os_str().is_empty() {
         Registry::etcd(&cluster.pd_urls, &cluster.tls).await?
     } else {
@@ -102,7 +108,7 @@ pub(super) async fn list_pumps(
             nodes.push(node);
         }
     }
-    Ok((nodes, offline))
+    Ok(Registered { nodes, offline, imports: registry.imports().await?.into_values().collect() })
 }
 
 pub(super) fn unreachable_error(host: &str, error: &binlog_pull::Error) -> Error {

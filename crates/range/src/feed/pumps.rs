@@ -18,8 +18,8 @@ use tokio::time::{Instant, sleep};
 use super::archive_ends::OtherPumps;
 use super::duplicates::find_duplicates;
 use super::pump_info::{
-    Answer, PumpInfo, PumpResponses, UnreachablePump, ask_pumps, connect_pd_for_original, list_pumps,
-    original_pump_info, read_pump_info, unreachable_error,
+    Answer, PumpInfo, PumpResponses, Registered, UnreachablePump, ask_pumps, connect_pd_for_original,
+    original_pump_info, read_pump_info, read_registry, unreachable_error,
 };
 use super::replicas::{self, Replica};
 use super::stores::Stores;
@@ -62,6 +62,8 @@ pub struct Pumps {
     stores: Stores,
     /// Whether a registry lists all pumps. Otherwise the user has named them.
     has_registry: bool,
+    /// The imports that the registry knows.
+    imports: Vec<binlog_cluster::Import>,
     connect: ConnectOptions,
     /// Where to read the schema history if some pumps are of the original, the Go version of TiDB Binlog.
     schema_source: Option<Arc<dyn SchemaSource>>,
@@ -88,9 +90,9 @@ impl Pumps {
     ) -> Result<Self, Error> {
         let stores = Stores::open(stores, allow_gaps).await?;
         let asks_registry = *running != RunningPumps::None && cluster.has_registry();
-        let registry = if asks_registry { Some(list_pumps(cluster, &stores).await?) } else { None };
+        let registry = if asks_registry { Some(read_registry(cluster, &stores).await?) } else { None };
         let has_registry = registry.is_some();
-        let (mut nodes, mut offline) = registry.unwrap_or_default();
+        let Registered { mut nodes, mut offline, imports } = registry.unwrap_or_default();
         let hosts: Vec<String> = match running {
             RunningPumps::None => Vec::new(),
             RunningPumps::Registered => nodes.iter().map(|node| node.host.clone()).collect(),
@@ -176,6 +178,7 @@ impl Pumps {
             spool_dir: spool_dir.to_owned(),
             stores,
             has_registry,
+            imports,
             connect,
             schema_source: schema_source.map(|schema| Arc::new(schema) as Arc<dyn SchemaSource>),
             temporary_store: None,
@@ -335,7 +338,8 @@ impl Pumps {
         if reads_stores {
             stream.add_feeds(self.stores.open_feeds(range, selection.as_ref()));
         }
-        Ok(RangeReader::of_pumps(stream, range.after, totals))
+        let doubts = self.imports.iter().filter_map(|import| import.doubt_in(range)).collect();
+        Ok(RangeReader::of_pumps(stream, range.after, totals, doubts))
     }
 
     /// The commit_ts after which the earliest pump or store begins.

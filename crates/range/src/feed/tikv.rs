@@ -45,8 +45,12 @@ pub(super) async fn capture_range(settings: &RangeSettings) -> Result<TempDir, E
         ),
     }
     let after = settings.bounds.after;
-    if after > CommitTs::ZERO && after < oldest && !settings.allow_gaps {
-        return Err(Error::StartsBeforeTikv { after, oldest });
+    if after > CommitTs::ZERO && after < oldest {
+        let error = Error::StartsBeforeTikv { after, oldest };
+        if !settings.allow_gaps {
+            return Err(error);
+        }
+        tracing::warn!("{error}");
     }
     let through = CommitTs::from(pd.ts().await?);
     let range = Range { after: after.max(oldest).max(CommitTs::new(1)).min(through), through };
