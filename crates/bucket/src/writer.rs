@@ -97,7 +97,7 @@ impl ObjectWriter {
     /// Returns `false` if the object exists. `object_store` cannot make this one step, so writers need a lock.
     fn complete_parts(&mut self) -> Result<bool, Error> {
         if !self.buffer.is_empty() {
-            self.send_part()?;
+            self.send_part(Vec::new())?;
         }
         self.wait_for_parts(0)?;
         let object = self.object.clone();
@@ -119,7 +119,8 @@ impl ObjectWriter {
         Ok(digest.finish().as_ref() == self.digest.clone().finish().as_ref())
     }
 
-    fn send_part(&mut self) -> Result<(), Error> {
+    /// Sends the buffer, and begins the next one with `rest`.
+    fn send_part(&mut self, rest: Vec<u8>) -> Result<(), Error> {
         self.wait_for_parts(MAX_PARTS_UNDER_WAY - 1)?;
         let upload = match &mut self.upload {
             Some(upload) => upload,
@@ -131,7 +132,7 @@ impl ObjectWriter {
                 none.insert(upload?)
             }
         };
-        let part = upload.put_part(mem::take(&mut self.buffer).into());
+        let part = upload.put_part(mem::replace(&mut self.buffer, rest).into());
         self.parts_under_way.push_back(Request::start(part.map_err(self.object.error("write"))));
         self.part_count += 1;
         Ok(())
@@ -146,7 +147,9 @@ impl ObjectWriter {
 impl Write for ObjectWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.failure.is_none() && self.buffer.len() >= PART_BYTES << (self.part_count / 1000) {
-            self.failure = self.send_part().err();
+            // Cloudflare R2 needs parts of equal size: <https://developers.cloudflare.com/r2/objects/multipart-objects/>.
+            let rest = self.buffer.split_off(PART_BYTES << (self.part_count / 1000));
+            self.failure = self.send_part(rest).err();
         }
         if let Some(failure) = &self.failure {
             return Err(failure.clone().into());
