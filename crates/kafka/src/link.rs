@@ -77,6 +77,15 @@ impl Link {
         let topic = settings.topic.as_str();
         let topic_limit = read_size(&admin, ResourceSpecifier::Topic(topic), "max.message.bytes");
         let request_limit = read_size(&admin, ResourceSpecifier::Broker(leader), "socket.request.max.bytes");
+        if topic_limit.is_some()
+            && read_setting(&admin, ResourceSpecifier::Topic(topic), "compression.type").as_deref()
+                == Some("zstd")
+        {
+            tracing::warn!(
+                topic,
+                "the topic compresses with zstd, which the arbiter cannot read; if you use one, change compression.type of the topic"
+            );
+        }
 
         let bytes = settings.max_message_bytes.min(MAX_REQUEST_BYTES - HEADER_BYTES);
         let mut limit = SizeLimit { bytes, setting: OWN_LIMIT };
@@ -186,9 +195,13 @@ fn compresses(settings: &ProducerSettings) -> bool {
 
 /// Reads a setting of the brokers. `None`: they do not tell.
 fn read_size(admin: &AdminClient<Context>, of: ResourceSpecifier<'_>, name: &str) -> Option<usize> {
+    read_setting(admin, of, name)?.parse().ok()
+}
+
+fn read_setting(admin: &AdminClient<Context>, of: ResourceSpecifier<'_>, name: &str) -> Option<String> {
     let options = AdminOptions::new().request_timeout(Some(CONNECT_TIMEOUT));
     let answers = Handle::current().block_on(admin.describe_configs([&of], &options)).ok()?;
-    answers.first()?.as_ref().ok()?.get(name)?.value.as_ref()?.parse().ok()
+    answers.first()?.as_ref().ok()?.get(name)?.value.clone()
 }
 
 fn failure(error: &KafkaError, size_setting: &'static str) -> Failure {
