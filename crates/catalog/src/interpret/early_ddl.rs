@@ -19,7 +19,7 @@ use crate::{Ddl, Error, SchemaChange, TableRef, comment_tidb_clauses};
 #[derive(Debug, Default)]
 pub(super) struct EarlyDdls {
     /// The stream begins after this commit_ts. `None`: every DDL stays at its record.
-    after: Option<CommitTs>,
+    pub(super) after: Option<CommitTs>,
     /// The next commit_ts at which the reader ends or skips a record.
     next_stop: Option<CommitTs>,
     /// The jobs that need no further decision.
@@ -69,7 +69,9 @@ impl Interpreter {
                 }
                 let Some(table) = self.current_table(commit_ts, id, version)? else { continue };
                 if self.selection.includes(&table) && self.decide(&early.job, &table, commit_ts) {
-                    return Ok(Some(self.move_ddl(&early, table, start_ts, commit_ts)));
+                    let ddl = self.move_ddl(&early, table, start_ts, commit_ts);
+                    self.partition_writes.follow(&ddl);
+                    return Ok(Some(ddl));
                 }
             }
         }

@@ -2,10 +2,10 @@
 
 use serde_json::json;
 
-use super::tests::{database, ddl, dml, event, interpret, job_with_json, row, spec, table};
+use super::tests::{database, ddl, dml, event, interpret, job, job_with_json, row, spec, table};
 use super::*;
 use crate::encode::{insert_row, update_row};
-use crate::meta::{JobStep, job_json, parse_table};
+use crate::meta::{JobSpec, JobStep, job_json, objects_of_job, parse_table};
 use crate::{ChangeKind, ColumnType, Row, SchemaChange, Table, TableBuilder, Value};
 
 /// The job that takes effect at version 3, and ends at version 5 with the timestamp 50.
@@ -169,4 +169,41 @@ fn the_frozen_mark_moves_its_job() {
     interpreter.add_schema_objects(objects, SchemaVersion(3)).unwrap();
     interpreter.move_ddls_early(CommitTs::new(20));
     assert_eq!(moved(&mut interpreter, 31, &insert(3, 2)).job_id, JobId(JOB));
+}
+
+#[test]
+fn an_update_under_the_new_version_does_not_bring_a_lost_row_back() {
+    let mut interpreter = during_drop_partition("`id`");
+    let update =
+        |id| dml(3, 10, vec![update_row(&table(10, "t", 2), 0, &row(id, "a"), &row(id, "b")).unwrap()]);
+    moved(&mut interpreter, 31, &insert(3, 2));
+    changes(&mut interpreter, 31, &insert(3, 2));
+    let kept = [1, 2, 100].map(|id| changes(&mut interpreter, 32, &update(id)).len());
+    assert_eq!(kept, [0, 1, 1]);
+}
+
+#[test]
+fn a_keyless_table_is_in_doubt_after_writes_during_a_reorganisation() {
+    let keyless = |version| {
+        let table =
+            TableBuilder::new(TableId(10), "t", SchemaVersion(version)).column("id", ColumnType::bigint());
+        Table { comment: version.to_string(), ..table.column("v", ColumnType::varchar(20)).build() }
+    };
+    for (written_at, expected) in [(25, 0), (35, 1)] {
+        let (before, after) = (keyless(2), keyless(5));
+        let reorganise =
+            JobSpec { start_ts: 30, ..spec(JOB, job_type::REORGANIZE_PARTITION, 10, 5, Some(&after)) };
+        let mut objects = vec![database()];
+        objects.extend(job(100, job_type::CREATE_TABLE, 10, 2, Some(&before)));
+        objects.extend(objects_of_job(&job_json(&reorganise)).unwrap());
+        let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(2)));
+        interpreter.add_schema_objects(objects, SchemaVersion(5)).unwrap();
+        changes(
+            &mut interpreter,
+            written_at,
+            &dml(2, 10, vec![insert_row(&before, 1, &row(1, "a")).unwrap()]),
+        );
+        event(&mut interpreter, 49, &ddl(JOB));
+        assert_eq!(doubts(&mut interpreter).len(), expected);
+    }
 }

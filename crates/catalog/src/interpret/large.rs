@@ -146,6 +146,7 @@ impl Interpreter {
         if let Some(ddl) = self.ddl_before_rows(start_ts, commit_ts, schema_version, ids)? {
             return Ok(InterpretedLarge::EarlyIndexDrop(ddl));
         }
+        self.partition_writes.forget_new_rows();
         let changes = tables.iter().map(|rows| rows.count[SEQUENCE]).sum();
         let tables = tables.into_iter();
         let (open, decoded) = (None, 0);

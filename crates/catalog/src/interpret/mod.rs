@@ -9,6 +9,7 @@ mod ddl;
 mod early_ddl;
 mod early_index_drop;
 mod large;
+mod partition_writes;
 mod payload;
 mod remarks;
 mod rows;
@@ -28,6 +29,7 @@ use crate::meta::{Job, Notice, job_type};
 use crate::{Chunk, Ddl, Error, Event, SchemaHistory, TableRef, Transaction};
 use early_ddl::EarlyDdls;
 pub use large::{InterpretedLarge, LargeTransaction};
+use partition_writes::PartitionWrites;
 pub use payload::PayloadReader;
 pub use remarks::{Remarks, SequenceValue, doubt_about};
 use rows::Plans;
@@ -128,6 +130,7 @@ pub struct Interpreter {
     /// DDLs since old schema versions were last deleted.
     ddls_since_forget: usize,
     early: EarlyDdls,
+    partition_writes: PartitionWrites,
     remarks: Remarks,
 }
 
@@ -148,6 +151,7 @@ impl Interpreter {
             selection: TableSelection::default(),
             ddls_since_forget: 0,
             early: EarlyDdls::default(),
+            partition_writes: PartitionWrites::default(),
             remarks: Remarks::default(),
         }
     }
@@ -231,7 +235,8 @@ impl Interpreter {
         if let Some(ddl) = self.ddl_before_rows(start_ts, commit_ts, schema_version, tables)? {
             return Ok(Interpreted::EarlyIndexDrop(ddl));
         }
-        let changes = self.row_changes(commit_ts, &value)?;
+        let mut changes = self.row_changes(commit_ts, &value)?;
+        self.drop_changes_of_lost_rows(commit_ts, &mut changes);
         Ok(Interpreted::Event(Event::Transaction(Transaction {
             start_ts,
             commit_ts,
@@ -353,6 +358,8 @@ impl Interpreter {
         if let Some(text) = self.state.as_ref().and_then(|state| session_names::qualified_text(&ddl, state)) {
             ddl.query = text;
         }
+        self.partition_writes.follow(&ddl);
+        self.doubt_doubled_rows(&job, &ddl);
         Ok(Interpreted::Event(Event::Ddl(ddl)))
     }
 

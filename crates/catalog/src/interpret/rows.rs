@@ -94,6 +94,7 @@ impl Interpreter {
         if !self.selection.includes(&table) {
             return Ok(None);
         }
+        self.partition_writes.note_write(id, commit_ts);
         let source = self.history.table_of_rows(id, version).unwrap_or_else(|| Arc::clone(&table.table));
         let plan = self.plans.get(id, source, &table.table, &self.history);
         let plan = plan.map_err(|e| record_error(commit_ts, id, &table, "schema".into(), e))?;

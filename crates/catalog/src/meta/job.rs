@@ -49,6 +49,8 @@ pub struct Job {
     /// to have changed its table, and the job's end.
     pub(crate) last_change_ts: u64,
     pub(crate) finished_ts: u64,
+    /// When the user gave the statement.
+    pub(crate) start_ts: u64,
 }
 
 /// An object that a job created, changed or dropped.
@@ -139,6 +141,7 @@ impl FullJob {
                 involved_names: involved_names(job.0),
                 table_name: job.text("table_name"),
                 last_change_ts: 0,
+                start_ts: job.int("start_ts")? as u64,
                 finished_ts: binlog.int("finishedts")? as u64,
             },
             start_ts: job.int("start_ts")? as u64,

@@ -102,8 +102,13 @@ impl LostPartitions {
         }
     }
 
-    fn has(&self, row: &Row) -> bool {
-        let number = row.get(self.offset).and_then(Option::as_ref).and_then(|value| self.number(value));
+    /// The number that selects the row's partition. `None` is NULL.
+    pub(crate) fn value_of(&self, row: &Row) -> Option<i128> {
+        row.get(self.offset).and_then(Option::as_ref).and_then(|value| self.number(value))
+    }
+
+    pub(crate) fn has(&self, row: &Row) -> bool {
+        let number = self.value_of(row);
         let partition = match &self.method {
             // NULL is below every bound.
             Method::Range(bounds) => bounds.iter().position(|bound| number < Some(*bound)),
