@@ -56,6 +56,8 @@ pub(crate) struct Recorder {
     open: Option<OpenTransaction>,
     /// Finished records that have not been returned completely.
     ready: VecDeque<ReadyRecord>,
+    /// The identity of the last finished record.
+    last_id: Option<RecordId>,
     complete_through: CommitTs,
     directory: PathBuf,
 }
@@ -85,6 +87,7 @@ impl Recorder {
             early_jobs,
             open: None,
             ready: VecDeque::new(),
+            last_id: None,
             complete_through: after,
             directory,
         }
@@ -116,11 +119,11 @@ impl Recorder {
             } else if let Some(change) = next_change()? {
                 bytes += change.images.memory(&change.key);
                 if self.open.as_ref().is_some_and(|open| open.id != change.transaction) {
-                    self.finish_transaction(&mut batch)?;
+                    self.finish_transaction(&mut batch, Some(change.transaction))?;
                 }
                 self.add(change)?;
             } else if self.open.is_some() {
-                self.finish_transaction(&mut batch)?;
+                self.finish_transaction(&mut batch, None)?;
             } else {
                 self.complete_through = resolved;
                 break;
@@ -180,25 +183,25 @@ impl Recorder {
         }
     }
 
-    fn finish_transaction(&mut self, batch: &mut Batch) -> Result<(), Error> {
+    /// Makes the records of the open transaction. `next` is the transaction after it, if that may have the same commit_ts.
+    fn finish_transaction(&mut self, batch: &mut Batch, next: Option<RecordId>) -> Result<(), Error> {
         let Some(OpenTransaction { mut id, rows, mut schema_writes, notice }) = self.open.take() else {
             return Ok(());
         };
         let (version, commit_ts) = (self.schema.version(), id.commit_ts);
         // Equal timestamps would mark a fake binlog.
         id.start_ts = StartTs::new(id.start_ts.raw().min(commit_ts.raw().saturating_sub(1)));
-        let mut push = |payload, row_version| {
-            self.ready.push_back(ReadyRecord { id, row_version, payload, next_sequence: 0 });
-            // If one transaction completes several DDLs, each record needs an identity of its own.
-            id.start_ts = StartTs::new(id.start_ts.raw() + 1);
-        };
         if let Some(payload) = rows.finish(version) {
-            push(payload, Some(version));
+            self.push(&mut id, payload, Some(version));
         }
         if schema_writes.is_empty() {
+            // An async commit may leave no identity for a second record. A later write then gives the notice.
+            let is_free = id.start_ts.raw() < commit_ts.raw()
+                && self.last_id < Some(id)
+                && next.is_none_or(|next| id < next);
             // Like a DDL, a notice reaches every reader, whichever tables it selects.
-            if !notice.is_empty() {
-                push(Payload::from(notice.into_payload(version)), None);
+            if is_free && !notice.is_empty() {
+                self.push(&mut id, Payload::from(notice.into_payload(version)), None);
             }
             return Ok(());
         }
@@ -220,9 +223,16 @@ impl Recorder {
                 ddl_job_id: job.id,
                 ddl_schema_state,
             };
-            push(Payload::from(body.encode_to_vec()), None);
+            self.push(&mut id, Payload::from(body.encode_to_vec()), None);
         }
         Ok(())
+    }
+
+    /// Adds a record. Changes `id`, because each record of a transaction needs an identity of its own.
+    fn push(&mut self, id: &mut RecordId, payload: Payload, row_version: Option<SchemaVersion>) {
+        self.ready.push_back(ReadyRecord { id: *id, row_version, payload, next_sequence: 0 });
+        self.last_id = Some(*id);
+        id.start_ts = StartTs::new(id.start_ts.raw() + 1);
     }
 
     fn next_fragment(&mut self) -> io::Result<Option<Fragment>> {

@@ -75,8 +75,8 @@ fn events(transactions: Vec<Vec<Write>>) -> Vec<String> {
     events_after(None, transactions)
 }
 
-/// Like [`events`], for a capture that continues a store.
-fn events_after(store: Option<binlog_storage::Store>, transactions: Vec<Vec<Write>>) -> Vec<String> {
+/// The schema at the timestamp 5, with the table 10.
+fn snapshot() -> SchemaSnapshot {
     let database = meta::database_json(&Database { id: 2, name: "d".into(), ..Database::default() });
     let first = meta::table_object(
         &meta::table_key(2, TableId(10)),
@@ -85,9 +85,17 @@ fn events_after(store: Option<binlog_storage::Store>, transactions: Vec<Vec<Writ
         SchemaVersion(0),
     );
     let objects = vec![meta::database_object(&database, SchemaVersion(0)).unwrap(), first.unwrap().unwrap()];
-    let snapshot = SchemaSnapshot { ts: Ts::new(5), version: SchemaVersion(1), objects };
-    let mut recorder =
-        Recorder::new(Schema::new(&snapshot, None).unwrap(), CommitTs::new(5), std::env::temp_dir());
+    SchemaSnapshot { ts: Ts::new(5), version: SchemaVersion(1), objects }
+}
+
+fn recorder(snapshot: &SchemaSnapshot) -> Recorder {
+    Recorder::new(Schema::new(snapshot, None).unwrap(), CommitTs::new(5), std::env::temp_dir())
+}
+
+/// Like [`events`], for a capture that continues a store.
+fn events_after(store: Option<binlog_storage::Store>, transactions: Vec<Vec<Write>>) -> Vec<String> {
+    let snapshot = snapshot();
+    let mut recorder = recorder(&snapshot);
     recorder.early_jobs.store = store;
     let mut changes = transactions.into_iter().zip(1..).flat_map(|(writes, number)| {
         // Only imported rows are empty.
@@ -298,4 +306,20 @@ fn rows_of_a_table_that_no_ddl_has_created_put_every_table_in_doubt() {
         events(vec![vec![code(10, 1, None, Some(1)), code(77, 1, None, Some(1))]]),
         ["I", "doubt *.*"]
     );
+}
+
+/// With async commit, a transaction can commit at its start_ts plus one, and share that commit_ts with others.
+#[test]
+fn a_notice_never_takes_the_identity_of_another_record() {
+    let mut recorder = recorder(&snapshot());
+    let both = |id| vec![code(10, id, None, Some(id)), code(77, id, None, Some(id))];
+    let imported = vec![(row_key(10, 9), Images { old: None, new: Some(Box::default()) })];
+    let transactions = [(16, both(1)), (18, both(2)), (19, both(3)), (20, imported)];
+    let mut changes = transactions.into_iter().flat_map(|(start_ts, writes)| {
+        let transaction = RecordId { commit_ts: CommitTs::new(20), start_ts: StartTs::new(start_ts) };
+        writes.into_iter().map(move |(key, images)| Change { transaction, key, images })
+    });
+    let batch = recorder.convert(|| Ok(changes.next()), CommitTs::MAX).unwrap();
+    let records: Vec<_> = batch.fragments.iter().map(|f| (f.start_ts.raw(), f.ddl)).collect();
+    assert_eq!(records, [(16, false), (17, true), (18, false), (19, false)]);
 }
