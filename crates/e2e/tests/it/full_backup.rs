@@ -6,9 +6,10 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use binlog_e2e::{System, program};
+use binlog_e2e::{System, checkpoint, program};
 use binlog_testkit::{
-    Comparison, FakeCluster, Mariadb, Process, Replayer, SqlServer, assert_same, fixtures, wait_until,
+    Comparison, FakeCluster, Mariadb, Process, Replayer, SqlServer, assert_same, fixtures, free_port,
+    wait_until,
 };
 use binlog_types::Ts;
 use rand::rngs::SmallRng;
@@ -18,7 +19,7 @@ use crate::support::{clear, dump, output_of, schemas};
 
 const DATABASES: [&str; 3] = ["full_backup_point_recover_1", "full_backup_point_recover_2", "test234"];
 
-async fn replayed() -> System {
+pub(crate) async fn replayed() -> System {
     let cluster = FakeCluster::for_fixture("seed").unwrap();
     // The pump registers half an hour before the first binlog.
     cluster.set_tso_floor(Ts::new(tso("full_backup") - (1 << 39)));
@@ -28,7 +29,7 @@ async fn replayed() -> System {
     system
 }
 
-fn tso(point: &str) -> u64 {
+pub(crate) fn tso(point: &str) -> u64 {
     fixtures::points("seed").unwrap()[point].tso.raw()
 }
 
@@ -58,7 +59,7 @@ fn write_backup(server: &SqlServer, dir: &Path) {
 }
 
 /// The flags of a restore to the time before the DELETE.
-struct Restore {
+pub(crate) struct Restore {
     from: String,
     into: String,
     backup: String,
@@ -66,7 +67,7 @@ struct Restore {
 }
 
 impl Restore {
-    fn new(system: &System, server: &SqlServer, backup: &Path) -> Self {
+    pub(crate) fn new(system: &System, server: &SqlServer, backup: &Path) -> Self {
         Restore {
             from: system.cluster.url().replace("http://", "pd://"),
             into: server.url(),
@@ -82,7 +83,7 @@ impl Restore {
         command
     }
 
-    fn run(&self, word: &str, more: &[&str]) -> Result<String, String> {
+    pub(crate) fn run(&self, word: &str, more: &[&str]) -> Result<String, String> {
         output_of(self.command(word, more).output().unwrap()).map(|(out, err)| out + &err)
     }
 }
@@ -296,4 +297,25 @@ async fn a_drill_leaves_only_its_metrics() {
     assert!(refused.contains("already has a database reparo_drill_test234"), "{refused}");
     assert!(server.sql("SHOW DATABASES").unwrap().contains("reparo_drill_test234"));
     assert!(fs::read_to_string(&metrics).unwrap().contains("\nreparo_drill_success 0\n"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_drainer_continues_where_the_restore_has_ended() {
+    let (system, server, folder) =
+        (replayed().await, Mariadb::start().unwrap(), tempfile::tempdir().unwrap());
+    system.restore(&server, tso("full_backup")).unwrap();
+    let config = folder.path().join("drainer.toml");
+    let to = format!("host = '127.0.0.1'\nport = {}\nuser = 'root'", server.port());
+    fs::write(&config, format!("[syncer]\ndb-type = 'mysql'\n[syncer.to]\n{to}")).unwrap();
+    let flags = [
+        format!("-addr=127.0.0.1:{}", free_port()),
+        format!("-pd-urls={}", system.cluster.url()),
+        format!("-data-dir={}", folder.path().join("data").display()),
+        format!("-config={}", config.display()),
+    ];
+    let drainer = Process::start(program("drainer"), flags).unwrap();
+    let has_arrived = || checkpoint(&server).is_some_and(|reached| reached >= tso("end"));
+    assert!(wait_until(Duration::from_secs(60), has_arrived), "{}", drainer.output());
+    let expected = fixtures::contents("seed", "end").unwrap();
+    assert_same(&expected, &dump(&server, &schemas("seed")), &Comparison::with_mariadb());
 }

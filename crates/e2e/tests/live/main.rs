@@ -7,6 +7,7 @@
 
 mod backups;
 mod bank;
+mod doubts;
 mod node;
 mod record;
 mod replay;
@@ -57,13 +58,18 @@ fn main() -> anyhow::Result<ExitCode> {
             live.trial(mode, "our_backup_under_writes", Needs::default(), backups::by_reparo),
             live.trial(mode, "dumpling_under_writes", tool("dumpling"), backups::by_dumpling),
             live.trial(mode, "br_under_writes", tool("br"), backups::by_br),
+            live.trial(mode, "br_into_the_source", tool("br"), doubts::br_into_the_source),
+            live.trial(
+                mode,
+                "a_foreign_key_harms_nothing",
+                Needs::default(),
+                doubts::table_with_a_foreign_key_comes_back,
+            ),
             live.trial(mode, "a_slow_commit_is_left_alone", Needs::default(), under_writes::slow_commit),
+            live.trial(mode, "ddl_under_writes", Needs::default(), under_writes::ddl),
+            live.trial(mode, "mixed_alters_under_writes", Needs::default(), under_writes::mixed_alters),
             live.trial(mode, "bank_under_kill_9", Needs::default(), bank::survives_kills),
         ]);
-        // Binlogs have a DDL only at the end of its job: see the limits in docs/guarantees.md.
-        if mode == Mode::Capture {
-            trials.push(live.trial(mode, "ddl_under_writes", Needs::default(), under_writes::ddl));
-        }
     }
     let conclusion = libtest_mimic::run(&Arguments::from_args(), trials);
     // The servers end with the site.

@@ -26,6 +26,11 @@ pub(crate) fn check(site: &mut Site, scenario: &Scenario) -> anyhow::Result<()> 
         for (name, at) in points.iter().filter(|(name, _)| target == Target::Mysql || *name == END) {
             restore(site, target, start, *at)
                 .with_context(|| format!("the restore of {name} into {target:?}"))?;
+            if name == END && !points.contains_key(BEFORE_MISTAKE) {
+                scenario
+                    .run_checks(&site.client(target))
+                    .with_context(|| format!("the restore in {target:?}"))?;
+            }
         }
     }
     Ok(())

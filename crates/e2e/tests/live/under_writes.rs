@@ -5,30 +5,55 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use binlog_testkit::SqlClient;
+use rand::Rng as _;
+use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use sqlx::AssertSqlSafe;
 
 use crate::replicate::restore;
 use crate::scenario::connect;
-use crate::site::{Site, Target};
+use crate::site::{Mode, Site, Target};
 
 const WRITERS: usize = 3;
 
-/// Each ALTER runs on a new table with these columns.
 const COLUMNS: &str =
     "(id INT PRIMARY KEY, a INT, d INT NOT NULL DEFAULT 1, u INT, UNIQUE KEY u (u), KEY d (d))";
 const PARTITIONED: &str = "(id INT PRIMARY KEY, a INT) PARTITION BY RANGE (id) \
     (PARTITION p0 VALUES LESS THAN (1000000), PARTITION p1 VALUES LESS THAN (2000000))";
 
-const ALTERS: [(&str, &str); 9] = [
-    (COLUMNS, "ADD COLUMN c INT DEFAULT 0"),
-    (COLUMNS, "DROP COLUMN d"),
-    (COLUMNS, "MODIFY a VARCHAR(20)"),
-    (COLUMNS, "DROP INDEX u"),
-    (COLUMNS, "ADD COLUMN c INT DEFAULT 0, DROP COLUMN d"),
-    (COLUMNS, "DROP COLUMN d, ADD COLUMN c INT DEFAULT 0 FIRST, DROP INDEX u"),
-    (COLUMNS, "CHANGE a c VARCHAR(20), DROP COLUMN d, ADD INDEX both_ids (u, id)"),
-    (PARTITIONED, "DROP PARTITION p0"),
-    (PARTITIONED, "TRUNCATE PARTITION p0"),
+const HASHED: &str = "(id INT PRIMARY KEY, a INT) PARTITION BY HASH (id) PARTITIONS 3";
+const KEYLESS: &str = "(id INT, a INT) PARTITION BY RANGE (id) \
+    (PARTITION p0 VALUES LESS THAN (1000000), PARTITION p1 VALUES LESS THAN (2000000))";
+const SPLIT: &str = "ALTER TABLE {table} REORGANIZE PARTITION p0 INTO \
+    (PARTITION low VALUES LESS THAN (20), PARTITION high VALUES LESS THAN (1000000))";
+
+const DDLS: [(&str, &str); 18] = [
+    (COLUMNS, "ALTER TABLE {table} ADD COLUMN c INT DEFAULT 0"),
+    (COLUMNS, "ALTER TABLE {table} DROP COLUMN d"),
+    (COLUMNS, "ALTER TABLE {table} MODIFY a VARCHAR(20)"),
+    (COLUMNS, "ALTER TABLE {table} RENAME COLUMN a TO c"),
+    (COLUMNS, "ALTER TABLE {table} ALTER d SET DEFAULT 5"),
+    (COLUMNS, "ALTER TABLE {table} DROP INDEX u"),
+    (COLUMNS, "ALTER TABLE {table} ADD UNIQUE both_ids (a, id)"),
+    (COLUMNS, "ALTER TABLE {table} ADD COLUMN c INT DEFAULT 0, DROP COLUMN d"),
+    (COLUMNS, "ALTER TABLE {table} DROP COLUMN d, ADD COLUMN c INT DEFAULT 0 FIRST, DROP INDEX u"),
+    (COLUMNS, "ALTER TABLE {table} CHANGE a c VARCHAR(20), DROP COLUMN d, ADD INDEX both_ids (u, id)"),
+    (COLUMNS, "TRUNCATE TABLE {table}"),
+    (COLUMNS, "RENAME TABLE {table} TO {table}_old; CREATE TABLE {table} LIKE {table}_old"),
+    (COLUMNS, "DROP TABLE {table}; CREATE TABLE {table} (id INT PRIMARY KEY, c INT)"),
+    (PARTITIONED, "ALTER TABLE {table} ADD PARTITION (PARTITION p2 VALUES LESS THAN MAXVALUE)"),
+    (PARTITIONED, "ALTER TABLE {table} DROP PARTITION p0"),
+    (PARTITIONED, "ALTER TABLE {table} TRUNCATE PARTITION p0"),
+    (HASHED, "ALTER TABLE {table} TRUNCATE PARTITION p1"),
+    (PARTITIONED, SPLIT),
+];
+
+/// A mixed ALTER has at most one part of each group, because TiDB refuses two changes of one object.
+const PARTS: [&[&str]; 5] = [
+    &["ADD COLUMN c INT DEFAULT 0", "ADD COLUMN c INT NOT NULL DEFAULT 3 FIRST"],
+    &["DROP COLUMN d", "MODIFY d BIGINT NOT NULL DEFAULT 2", "ALTER d SET DEFAULT 4", "DROP INDEX d"],
+    &["MODIFY a VARCHAR(20)", "DROP COLUMN a", "RENAME COLUMN a TO b", "ADD INDEX a (a)"],
+    &["DROP INDEX u", "RENAME INDEX u TO v"],
+    &["ADD COLUMN e VARCHAR(4) DEFAULT 'e'", "COMMENT = 'mixed'"],
 ];
 
 /// Writes of the old and the new shape. TiDB refuses some of them at each moment.
@@ -41,16 +66,39 @@ const WRITES: [&str; 5] = [
 ];
 
 pub(crate) fn ddl(site: &mut Site) -> anyhow::Result<()> {
+    // With binlogs, such a table ends in doubt.
+    let keyless = (site.mode == Mode::Capture).then_some((KEYLESS, SPLIT));
+    run_under_writes(site, &DDLS.into_iter().chain(keyless).collect::<Vec<_>>())
+}
+
+/// Runs ALTERs with random parts.
+pub(crate) fn mixed_alters(site: &mut Site) -> anyhow::Result<()> {
+    let mut random = rand::rng();
+    let mut alter = || {
+        let mut parts: Vec<&str> =
+            PARTS.iter().filter_map(|group| group.choose(&mut random).copied()).collect();
+        parts.shuffle(&mut random);
+        parts.truncate(random.random_range(2..=PARTS.len()));
+        format!("ALTER TABLE {{table}} {}", parts.join(", "))
+    };
+    let alters = [(); 12].map(|()| alter());
+    run_under_writes(site, &alters.each_ref().map(|alter| (COLUMNS, alter.as_str())))
+        .with_context(|| format!("the tables t0, t1, … got:\n{}", alters.join("\n")))
+}
+
+/// Runs each DDL on a new table with its definition. The replicas and a restore must then equal the source.
+fn run_under_writes(site: &mut Site, ddls: &[(&str, &str)]) -> anyhow::Result<()> {
     let (start, source) = (site.source.now()?, site.source.client());
     site.start_drainers(&Target::ALL, start)?;
     source.sql("CREATE DATABASE busy")?;
-    for (number, (definition, alter)) in ALTERS.iter().enumerate() {
+    for (number, (definition, alter)) in ddls.iter().enumerate() {
         let table = format!("busy.t{number}");
         source.sql(&format!("CREATE TABLE {table} {definition}"))?;
+        let alter = alter.replace("{table}", &table);
         let (next_id, is_over) = (AtomicU32::new(0), AtomicBool::new(false));
         std::thread::scope(|threads| {
             let writers = [(); WRITERS].map(|()| threads.spawn(|| write(source, &table, &next_id, &is_over)));
-            let altered = source.sql(&format!("DO SLEEP(0.5); ALTER TABLE {table} {alter}; DO SLEEP(0.3)"));
+            let altered = source.sql(&format!("DO SLEEP(0.5); {alter}; DO SLEEP(0.3)"));
             is_over.store(true, Ordering::Relaxed);
             writers.into_iter().try_for_each(|writer| writer.join().ok().context("a writer panicked")?)?;
             altered
