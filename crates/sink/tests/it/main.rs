@@ -11,6 +11,7 @@ mod doubts;
 mod early_index_drop;
 mod fuzz;
 mod keys;
+mod later_tidb;
 mod mysql;
 mod outages;
 mod proxy;
