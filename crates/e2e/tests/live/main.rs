@@ -118,6 +118,10 @@ impl Live {
                 Ok(()) => *shared = Some(site),
                 Err(error) => eprintln!("The next test starts new clusters: {error:#}"),
             }
+            // The report comes only after the last test, which may be half an hour later.
+            if let Err(error) = &result {
+                eprintln!("{error:#}");
+            }
             result.map(|()| Completion::Completed)
         };
         Trial::ignorable_test(format!("{mode}::{name}"), || run().map_err(failure)).with_ignored_flag(true)
