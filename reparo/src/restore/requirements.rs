@@ -42,21 +42,7 @@ impl DestinationRequirements {
             }
             return;
         }
-        for change in &ddl.changes {
-            let tables = match change {
-                SchemaChange::CreateDatabase(_) | SchemaChange::AlterDatabase { .. } => Vec::new(),
-                SchemaChange::DropDatabase { tables, .. } => tables.iter().collect(),
-                SchemaChange::CreateTable(table)
-                | SchemaChange::DropTable(table)
-                | SchemaChange::RecoverTable(table) => vec![table],
-                SchemaChange::AlterTable { before, after }
-                | SchemaChange::RenameTable { before, after }
-                | SchemaChange::TruncateTable { before, after }
-                | SchemaChange::DropPartitions { before, after } => vec![before, after],
-                SchemaChange::ExchangePartition { partitioned, plain } => vec![partitioned, plain],
-            };
-            self.ddl_tables.extend(tables.into_iter().map(table_name));
-        }
+        self.ddl_tables.extend(ddl.changes.iter().flat_map(SchemaChange::tables).map(table_name));
         // A DDL from binlog files has only its text.
         if ddl.changes.is_empty()
             && let Subject::Tables(tables) = Statement::parse(&ddl.query).subject
