@@ -189,7 +189,8 @@ fn a_keyless_table_is_in_doubt_after_writes_during_a_reorganisation() {
             TableBuilder::new(TableId(10), "t", SchemaVersion(version)).column("id", ColumnType::bigint());
         Table { comment: version.to_string(), ..table.column("v", ColumnType::varchar(20)).build() }
     };
-    for (written_at, expected) in [(25, 0), (35, 1)] {
+    // A binlog comes before the end of its job at 50, and a captured record with it.
+    for (written_at, ddl_at, expected) in [(25, 49, 0), (35, 49, 1), (35, 50, 1)] {
         let (before, after) = (keyless(2), keyless(5));
         let reorganise =
             JobSpec { start_ts: 30, ..spec(JOB, job_type::REORGANIZE_PARTITION, 10, 5, Some(&after)) };
@@ -203,7 +204,7 @@ fn a_keyless_table_is_in_doubt_after_writes_during_a_reorganisation() {
             written_at,
             &dml(2, 10, vec![insert_row(&before, 1, &row(1, "a")).unwrap()]),
         );
-        event(&mut interpreter, 49, &ddl(JOB));
+        event(&mut interpreter, ddl_at, &ddl(JOB));
         assert_eq!(doubts(&mut interpreter).len(), expected);
     }
 }

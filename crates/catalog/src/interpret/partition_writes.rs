@@ -4,6 +4,7 @@
 //!   the row from a partition of the version before. See `GetPrewriteValue` in
 //!   <https://github.com/pingcap/tidb/blob/v6.5.0/sessionctx/binloginfo/binloginfo.go>.
 //! - While TiDB reorganises partitions, it writes each row twice, and its binlog has both. Only a key hides that.
+//!   TiDB 6.7 even doubles some of these rows in its own table, by copies that a capture leaves out.
 
 use std::collections::{HashMap, HashSet};
 
@@ -100,11 +101,10 @@ impl Interpreter {
     /// Doubts a keyless table that may have got rows while `job` reorganised its partitions.
     pub(super) fn doubt_doubled_rows(&mut self, job: &Job, ddl: &Ddl) {
         use job_type::{ALTER_TABLE_PARTITIONING, REMOVE_PARTITIONING, REORGANIZE_PARTITION};
-        // A capture takes each row once, and ends the job with its record.
+        // A capture ends the job with its record.
         let is_binlog = ddl.commit_ts.raw() < job.finished_ts;
-        if !is_binlog
-            || !matches!(job.job_type, REORGANIZE_PARTITION | ALTER_TABLE_PARTITIONING | REMOVE_PARTITIONING)
-        {
+        let changes_method = matches!(job.job_type, ALTER_TABLE_PARTITIONING | REMOVE_PARTITIONING);
+        if job.job_type != REORGANIZE_PARTITION && !(is_binlog && changes_method) {
             return;
         }
         let last_write = self.partition_writes.last_writes.get(&TableId(job.table_id)).copied();
@@ -114,7 +114,7 @@ impl Interpreter {
             && self.selection.includes(table)
         {
             let reason =
-                "TiDB's binlogs have the rows twice that were written while it reorganised the partitions";
+                "TiDB may have doubled the rows that were written while it reorganised the partitions";
             self.doubt(doubt_about(table, ddl.commit_ts, DoubtCause::DdlUnderWrites, reason));
         }
     }

@@ -67,6 +67,7 @@ fn main() -> anyhow::Result<ExitCode> {
             ),
             live.trial(mode, "a_slow_commit_is_left_alone", Needs::default(), under_writes::slow_commit),
             live.trial(mode, "ddl_under_writes", Needs::default(), under_writes::ddl),
+            live.trial(mode, "reorganize_ddl_under_writes", Needs::default(), under_writes::reorganize),
             live.trial(mode, "mixed_alters_under_writes", Needs::default(), under_writes::mixed_alters),
             live.trial(mode, "bank_under_kill_9", Needs::default(), bank::survives_kills),
         ]);

@@ -4,14 +4,14 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use binlog_testkit::SqlClient;
+use binlog_testkit::{SqlClient, TidbVersion};
 use rand::Rng as _;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use sqlx::AssertSqlSafe;
 
 use crate::replicate::restore;
 use crate::scenario::connect;
-use crate::site::{Mode, Site, Target};
+use crate::site::{Site, Target};
 
 const WRITERS: usize = 3;
 
@@ -26,7 +26,7 @@ const KEYLESS: &str = "(id INT, a INT) PARTITION BY RANGE (id) \
 const SPLIT: &str = "ALTER TABLE {table} REORGANIZE PARTITION p0 INTO \
     (PARTITION low VALUES LESS THAN (20), PARTITION high VALUES LESS THAN (1000000))";
 
-const DDLS: [(&str, &str); 18] = [
+const DDLS: [(&str, &str); 17] = [
     (COLUMNS, "ALTER TABLE {table} ADD COLUMN c INT DEFAULT 0"),
     (COLUMNS, "ALTER TABLE {table} DROP COLUMN d"),
     (COLUMNS, "ALTER TABLE {table} MODIFY a VARCHAR(20)"),
@@ -44,7 +44,6 @@ const DDLS: [(&str, &str); 18] = [
     (PARTITIONED, "ALTER TABLE {table} DROP PARTITION p0"),
     (PARTITIONED, "ALTER TABLE {table} TRUNCATE PARTITION p0"),
     (HASHED, "ALTER TABLE {table} TRUNCATE PARTITION p1"),
-    (PARTITIONED, SPLIT),
 ];
 
 /// A mixed ALTER has at most one part of each group, because TiDB refuses two changes of one object.
@@ -66,9 +65,21 @@ const WRITES: [&str; 5] = [
 ];
 
 pub(crate) fn ddl(site: &mut Site) -> anyhow::Result<()> {
-    // With binlogs, such a table ends in doubt.
-    let keyless = (site.mode == Mode::Capture).then_some((KEYLESS, SPLIT));
-    run_under_writes(site, &DDLS.into_iter().chain(keyless).collect::<Vec<_>>())
+    expect_equal_after(site, &Target::ALL, &DDLS)
+}
+
+/// A table with a key must end equal, and a keyless one in doubt.
+pub(crate) fn reorganize(site: &mut Site) -> anyhow::Result<()> {
+    // After this DDL, TiDB 6.7 refuses any REPLACE of an existing row with the error 8141.
+    let targets = if site.programs.version < TidbVersion(7, 0) { &[Target::Mysql][..] } else { &Target::ALL };
+    expect_equal_after(site, targets, &[(PARTITIONED, SPLIT)])?;
+    site.clear()?;
+    let start = site.source.now()?;
+    run_under_writes(site, &[(KEYLESS, SPLIT)])?;
+    let range = [format!("-after-tso={start}"), format!("-stop={}", site.source.now()?)];
+    let error = site.reparo("restore", &range).err().context("the restore has no doubt")?;
+    ensure!(error.to_string().contains("IN DOUBT: busy.t0"), "{error}");
+    Ok(())
 }
 
 /// Runs ALTERs with random parts.
@@ -82,14 +93,23 @@ pub(crate) fn mixed_alters(site: &mut Site) -> anyhow::Result<()> {
         format!("ALTER TABLE {{table}} {}", parts.join(", "))
     };
     let alters = [(); 12].map(|()| alter());
-    run_under_writes(site, &alters.each_ref().map(|alter| (COLUMNS, alter.as_str())))
+    expect_equal_after(site, &Target::ALL, &alters.each_ref().map(|alter| (COLUMNS, alter.as_str())))
         .with_context(|| format!("the tables t0, t1, … got:\n{}", alters.join("\n")))
 }
 
-/// Runs each DDL on a new table with its definition. The replicas and a restore must then equal the source.
-fn run_under_writes(site: &mut Site, ddls: &[(&str, &str)]) -> anyhow::Result<()> {
-    let (start, source) = (site.source.now()?, site.source.client());
-    site.start_drainers(&Target::ALL, start)?;
+/// Runs the DDLs under writes. The replicas and a restore must then equal the source.
+fn expect_equal_after(site: &mut Site, targets: &[Target], ddls: &[(&str, &str)]) -> anyhow::Result<()> {
+    let start = site.source.now()?;
+    site.start_drainers(targets, start)?;
+    run_under_writes(site, ddls)?;
+    site.expect_replicas()?;
+    site.drainers.clear();
+    restore(site, Target::Mysql, start, site.source.now()?).context("the restore")
+}
+
+/// Runs each DDL on a new table with its definition.
+fn run_under_writes(site: &Site, ddls: &[(&str, &str)]) -> anyhow::Result<()> {
+    let source = site.source.client();
     source.sql("CREATE DATABASE busy")?;
     for (number, (definition, alter)) in ddls.iter().enumerate() {
         let table = format!("busy.t{number}");
@@ -108,9 +128,7 @@ fn run_under_writes(site: &mut Site, ddls: &[(&str, &str)]) -> anyhow::Result<()
             "no writes: {alter}"
         );
     }
-    site.expect_replicas()?;
-    site.drainers.clear();
-    restore(site, Target::Mysql, start, site.source.now()?).context("the restore")
+    Ok(())
 }
 
 #[tokio::main(flavor = "current_thread")]
