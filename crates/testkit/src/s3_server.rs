@@ -58,6 +58,7 @@ struct State {
     buckets: PathBuf,
     fault: Mutex<S3Fault>,
     requests: AtomicU64,
+    part_sizes: Mutex<Vec<usize>>,
     /// A write of S3 is atomic. One of `s3s-fs` has several steps, so it must run alone.
     one_writer: RwLock<()>,
 }
@@ -76,12 +77,13 @@ impl S3Server {
             .map_err(|error| anyhow::anyhow!("{error:?}"))?;
         let mut builder = S3ServiceBuilder::new(files);
         builder.set_auth(SimpleAuth::from_single("test", "test-secret-key"));
-        let (fault, requests, one_writer) = Default::default();
+        let (fault, requests, part_sizes, one_writer) = Default::default();
         let state = Arc::new(State {
             service: builder.build(),
             buckets: dir.path().join("buckets"),
             fault,
             requests,
+            part_sizes,
             one_writer,
         });
         let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
@@ -115,6 +117,11 @@ impl S3Server {
     /// How many requests have arrived.
     pub fn requests(&self) -> u64 {
         self.state.requests.load(Ordering::Relaxed)
+    }
+
+    /// The sizes of the parts of uploads, in the order of their arrival.
+    pub fn part_sizes(&self) -> Vec<usize> {
+        self.state.part_sizes.lock().clone()
     }
 }
 
@@ -152,6 +159,9 @@ async fn answer(state: Arc<State>, request: Request<Incoming>) -> Option<Respons
     let is_read = [Method::GET, Method::HEAD].contains(request.method());
     let (head, body) = request.into_parts();
     let body = Body::from(body).store_all_limited(usize::MAX).await.ok()?;
+    if head.uri.query().is_some_and(|query| query.contains("partNumber=")) {
+        state.part_sizes.lock().push(body.len());
+    }
     let fault = *state.fault.lock();
     match fault {
         S3Fault::Down => return error(503, "ServiceUnavailable"),

@@ -175,6 +175,12 @@ async fn a_deleted_row_has_the_values_of_its_virtual_columns() {
     pump.run_until(async {}).await.unwrap();
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_topic_that_compresses_with_zstd_gets_a_warning() {
+    let (site, broker) = (Site::new(), KafkaBroker::start(&[("compression.type", "zstd")]).unwrap());
+    block_in_place(|| start(&site, &broker, "").wait_for_output("compresses with zstd", LIMIT).unwrap());
+}
+
 #[test]
 fn wrong_settings_are_refused_by_name() {
     type Change = fn(&mut binlog_drainer::Destination);

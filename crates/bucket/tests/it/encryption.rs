@@ -60,3 +60,13 @@ fn a_wrong_key_and_any_damage_are_errors() {
         assert!(problem(&bucket, "x").contains("damaged"));
     }
 }
+
+/// Cloudflare R2 refuses other uploads. The encrypted pieces do not end where a part ends.
+#[test]
+fn all_parts_but_the_last_have_one_size() {
+    let server = S3Server::start();
+    with_key(&server, "a").create("x", &content(17 << 20)).unwrap();
+    let mut sizes = server.part_sizes();
+    sizes.sort_unstable();
+    assert_eq!(sizes[1..], [8 << 20, 8 << 20]);
+}

@@ -94,7 +94,14 @@ fn recorder(snapshot: &SchemaSnapshot) -> Recorder {
 
 /// Like [`events`], for a capture that continues a store.
 fn events_after(store: Option<binlog_storage::Store>, transactions: Vec<Vec<Write>>) -> Vec<String> {
-    let snapshot = snapshot();
+    events_from(snapshot(), store, transactions)
+}
+
+fn events_from(
+    snapshot: SchemaSnapshot,
+    store: Option<binlog_storage::Store>,
+    transactions: Vec<Vec<Write>>,
+) -> Vec<String> {
     let mut recorder = recorder(&snapshot);
     recorder.early_jobs.store = store;
     let mut changes = transactions.into_iter().zip(1..).flat_map(|(writes, number)| {
@@ -298,6 +305,25 @@ fn imported_rows_put_their_table_in_doubt() {
     let insert = |id| vec![code(10, id, None, Some(id))];
     let imported = (row_key(10, 2), Images { old: None, new: Some(Box::default()) });
     assert_eq!(events(vec![insert(1), vec![imported], insert(3)]), ["I", "doubt d.t", "I"]);
+}
+
+/// The columns are the first ones of `CreateImportJobs` in <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/session/bootstrap.go>.
+#[test]
+fn a_new_job_of_import_into_puts_its_table_in_doubt() {
+    let mut snapshot = snapshot();
+    let jobs = TableBuilder::new(TableId(50), "tidb_import_jobs", SchemaVersion(0))
+        .column("id", ColumnType::bigint().not_null())
+        .column("table_id", ColumnType::bigint().not_null())
+        .primary_key(&["id"])
+        .build();
+    let system = meta::database_json(&Database { id: 1, name: "mysql".into(), ..Database::default() });
+    let jobs =
+        meta::table_object(&meta::table_key(1, jobs.id), 1, &meta::table_json(&jobs), SchemaVersion(0));
+    snapshot
+        .objects
+        .extend([meta::database_object(&system, SchemaVersion(0)).unwrap(), jobs.unwrap().unwrap()]);
+    let (new_job, later_step) = (code(50, 1, None, Some(10)), code(50, 1, Some(10), Some(10)));
+    assert_eq!(events_from(snapshot, None, vec![vec![new_job], vec![later_step]]), ["doubt d.t"]);
 }
 
 #[test]

@@ -82,3 +82,31 @@ fn a_table_in_import_mode_is_in_doubt() {
     assert_eq!(doubts_of_job(job_type::ALTER_TABLE_MODE, "skip", &in_mode(1)), ["d.t"]);
     assert_eq!(doubts_of_job(job_type::ALTER_TABLE_MODE, "skip", &in_mode(0)), [""; 0]);
 }
+
+/// BR names the table in `involving_schema_info`, and the job describes no table.
+#[test]
+fn a_table_that_br_restores_from_a_log_backup_is_in_doubt() {
+    let doubts = |involved: serde_json::Value| {
+        let job = json!({
+            "id": 102, "type": job_type::REFRESH_META, "schema_id": 2, "table_id": 10, "state": 6, "query": "skip",
+            "involving_schema_info": involved, "binlog": {"SchemaVersion": 4},
+        });
+        let objects = crate::meta::objects_of_job(job.to_string().as_bytes()).unwrap();
+        let mut interpreter = interpreter();
+        interpreter.add_schema_objects(objects, SchemaVersion(4)).unwrap();
+        remarks(&mut interpreter, &ddl(102)).0
+    };
+    assert_eq!(doubts(json!([{"database": "d", "table": "t"}])), ["d.t"]);
+    assert_eq!(doubts(json!([{"database": "d", "table": "*"}])), [""; 0], "a database has no rows");
+    assert_eq!(doubts(json!([])), ["*.*"]);
+}
+
+#[test]
+fn jobs_of_later_versions_that_change_no_row_leave_no_doubt() {
+    use job_type::{
+        ADD_COLUMNAR_INDEX, ALTER_TABLE_AFFINITY, MODIFY_ENGINE_ATTRIBUTE, MODIFY_SCHEMA_READ_ONLY,
+    };
+    for kind in [ADD_COLUMNAR_INDEX, MODIFY_ENGINE_ATTRIBUTE, MODIFY_SCHEMA_READ_ONLY, ALTER_TABLE_AFFINITY] {
+        assert_eq!(doubts_of_job(kind, "ALTER …", &table(10, "t", 4)), [""; 0], "job type {kind}");
+    }
+}

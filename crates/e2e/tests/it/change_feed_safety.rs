@@ -94,6 +94,11 @@ async fn a_pump_refuses_to_capture_beside_binlogs() {
     etcd.put("/tidb/server/info/1", tidb, None).await.unwrap();
     let beside_tidb = refusal(&system.cluster, folder.path(), "-capture");
     assert!(beside_tidb.contains("TiDB still sends binlogs (10.0.0.5:4000)"), "{beside_tidb}");
+
+    etcd.delete("/tidb/server/info/1", None).await.unwrap();
+    etcd.put("/keyspaces/tidb/7/tidb/server/info/1", tidb, None).await.unwrap();
+    let in_keyspace = refusal(&system.cluster, folder.path(), "-capture");
+    assert!(in_keyspace.contains("cannot capture a keyspace"), "{in_keyspace}");
 }
 
 /// Starts a pump that must fail. Returns its output.

@@ -267,3 +267,21 @@ async fn rows_without_a_dropped_key_column_are_found() {
         assert_eq!(database.rows("d", "p").await, ["1", "2", "3"]);
     }
 }
+
+#[tokio::test]
+async fn a_view_works_without_the_account_of_its_definer() {
+    let table = in_db(builder(1, "t").column("v", ColumnType::int()).build());
+    let view = builder(2, "w").column("v", ColumnType::int()).build();
+    let view = in_db(binlog_catalog::Table { kind: binlog_catalog::TableKind::View, ..view });
+    let query = "CREATE ALGORITHM = UNDEFINED DEFINER = `gone`@`%` SQL SECURITY DEFINER VIEW `d`.`w` AS SELECT `v` FROM `d`.`t`";
+    for database in Database::servers() {
+        let events = vec![
+            created(100, &[&table]),
+            txn(110, vec![insert(&table, vec![int(7)])]),
+            ddl(120, query, vec![SchemaChange::CreateTable(view.clone())]),
+        ];
+        database.open().await.apply(events).await.unwrap();
+        let Database::Server(server) = &database else { unreachable!() };
+        assert_eq!(server.sql("SELECT v FROM d.w").unwrap().trim(), "7", "{}", database.name());
+    }
+}
