@@ -1,4 +1,4 @@
-//! The parts without I/O that `crates/simulation` runs. Nothing else may use them from here.
+//! The parts without I/O that `testing/simulation` runs. Nothing else may use them from here.
 //!
 //! This module is internal: its items may change in any release.
 

@@ -116,6 +116,6 @@ fn the_tests_of_one_crate_need_no_other_build_of_a_dependency() {
     let others: Vec<&String> = of_all.difference(&of_workspace).collect();
     assert!(
         others.is_empty(),
-        "the workspace has other features of these; add their user to crates/all: {others:?}"
+        "the workspace has other features of these; add their user to testing/all: {others:?}"
     );
 }

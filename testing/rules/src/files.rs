@@ -8,7 +8,7 @@ const ROCKSDB: &[&str] = &[
     "storage/src/rocks/",
     "storage/tests/it/corruption/",
     "benches/src/benchmarks/rawiterate.rs",
-    "crates/rules/",
+    "testing/rules/",
 ];
 
 #[test]

@@ -41,7 +41,7 @@ mod resume_sqlite;
 mod resume_steps;
 mod security;
 mod slow_destination;
-#[path = "../../../sink/tests/it/sqlite.rs"]
+#[path = "../../../../crates/sink/tests/it/sqlite.rs"]
 mod sqlite;
 mod support;
 mod table_copy;

@@ -8,8 +8,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::sources;
 
 /// Folders of crates that are free of circles. Add a crate when its last circle is gone.
-const CHECKED: &[&str] =
-    &["benches", "reparo", "crates/arbiter", "crates/console", "crates/pull", "crates/range", "crates/rules"];
+const CHECKED: &[&str] = &[
+    "benches",
+    "reparo",
+    "crates/arbiter",
+    "crates/console",
+    "crates/pull",
+    "crates/range",
+    "testing/rules",
+];
 
 /// The place of a file: `write/queue.rs` is `["write", "queue"]`, `lib.rs` is empty.
 type Path = Vec<String>;
