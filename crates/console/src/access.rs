@@ -14,7 +14,7 @@ use axum::http::uri::Authority;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use binlog_page::Page;
+use binlog_monitor::page::Page;
 use binlog_render::hex;
 use maud::{DOCTYPE, html};
 use parking_lot::Mutex;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use binlog_cli::without_password;
-use binlog_page::{Link, Page};
+use binlog_monitor::page::{Link, Page};
 use binlog_types::{ClockHandle, Ts};
 use maud::html;
 use tokio::sync::Semaphore;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::ensure;
-use binlog_page::Tone;
+use binlog_monitor::page::Tone;
 use binlog_reparo::{Window, WindowSettings};
 use binlog_types::{CommitTs, Range};
 use maud::{Markup, html};

@@ -1,6 +1,6 @@
 //! What stands out in a range: peaks, the largest delete, and DROP and TRUNCATE statements.
 
-use binlog_page::Tone;
+use binlog_monitor::page::Tone;
 use binlog_reparo::{Activity, DdlSummary, TransactionSummary};
 use binlog_types::CommitTs;
 use maud::{Markup, html};

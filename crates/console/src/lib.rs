@@ -5,6 +5,7 @@
 //! The console reads no binlogs itself. A page turns its address into the flags of a reparo command, runs the command
 //! through reparo's library, and shows the result. It writes to no database.
 //!
+//! - [`health`]: the checks of `binlogctl doctor`, which the first page shows, too.
 //! - `routes`: all pages. Start here.
 //! - `access`: who may see them.
 //! - `console`: the state that all pages share.
@@ -18,6 +19,7 @@ mod command;
 mod console;
 mod extent;
 mod findings;
+pub mod health;
 mod heat_map;
 mod now;
 mod parts;

@@ -14,13 +14,13 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::Response;
 use axum::routing::get;
 use axum::{Extension, Router};
-use binlog_health::{DEFAULT_TIMEOUT, Doctor, Report, time_text};
-use binlog_page::refreshing;
+use binlog_monitor::page::refreshing;
 use binlog_range::{RangeFeed, Source};
 use maud::{Markup, html};
 
 use self::samples::{Sample, Samples};
 use crate::console::Console;
+use crate::health::{DEFAULT_TIMEOUT, Doctor, Report, time_text};
 
 /// The routes of the page and of its style sheet.
 pub(crate) fn router() -> Router<Arc<Console>> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use binlog_cli::error_text;
-use binlog_page::Tone;
+use binlog_monitor::page::Tone;
 use binlog_reparo::{RowCounts, Summary};
 use binlog_types::{GapReason, SourceGap, Ts};
 use maud::{Markup, Render, html};

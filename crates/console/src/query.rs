@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
-use binlog_page::Page;
+use binlog_monitor::page::Page;
 use binlog_reparo::with_progress;
 use maud::{Markup, PreEscaped, html};
 use tokio::runtime::Handle;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use axum::extract::{Query, State};
 use axum::response::Response;
 use binlog_catalog::Event;
-use binlog_page::Tone;
+use binlog_monitor::page::Tone;
 use binlog_reparo::deletes_rows;
 use maud::{Markup, html};
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse as _, Redirect, Response};
 use binlog_cli::error_text;
-use binlog_page::Tone;
+use binlog_monitor::page::Tone;
 use binlog_reparo::{Conflict, TransactionId, UndoPlan, UndoReport, advice_for_losses, write_undo_script};
 use binlog_types::{RecordId, hides_values};
 use maud::{Markup, html};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use axum::extract::State;
 use axum::response::Response;
-use binlog_page::Tone;
+use binlog_monitor::page::Tone;
 use binlog_reparo::{BackupWindow, Window};
 use binlog_types::{CommitTs, Range, SourceGap};
 use maud::{Markup, html};

@@ -5,15 +5,18 @@
 //! A node makes a [`Report`] from what it has in memory. [`Report::page`] and [`Report::metrics`] show it. A
 //! [`Sample`] reads in the background whatever can block: the store, the disk, the registry.
 //!
+//! [`page`] has the frame and the style sheet of all web pages. The console uses them, too.
+//!
 //! **Invariant:** the page answers while the store, the registry or the destination does not.
 
 mod disk;
 mod metrics;
-mod page;
+mod node_page;
+pub mod page;
 mod report;
 mod sample;
 
-pub use binlog_page::assets;
+pub use crate::page::assets;
 pub use disk::{Disk, FreeSpace};
 pub use report::{DrainerReport, GapList, Peer, PumpReport, Report, Role, Source, StoreReport};
 pub use sample::Sample;

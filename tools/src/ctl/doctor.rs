@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
-use binlog_health::{Doctor, Report};
+use binlog_console::health::{Doctor, Report};
 use binlog_range::ClusterAccess;
 use binlog_types::{ClockHandle, parse_retention};
 use tokio::runtime::Runtime;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use binlog_cluster::{NodeKind, NodeState, NodeStatus, PdClient, Registry, capture_service};
-use binlog_health::{HttpClient, silent_for};
+use binlog_console::health::{HttpClient, silent_for};
 use binlog_types::{ClockHandle, CommitTs, NodeId, Ts};
 use hyper::Method;
 use serde::Deserialize;

@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use binlog_cluster::{BinlogStatus, NodeState};
-use binlog_health::{
-    Answer, Disk, Drainer, Node, Pump, Report, Severity, State, TidbNode, counted, duration_text, time_text,
-};
-use binlog_page::{Tone, badge, facts, meter};
+use binlog_monitor::page::{Tone, badge, facts, meter};
 use binlog_types::{ByteSize, CommitTs};
 use maud::{Markup, Render, html};
 
 use super::samples::Sample;
 use super::summary::tone;
+use crate::health::{
+    Answer, Disk, Drainer, Node, Pump, Report, Severity, State, TidbNode, counted, duration_text, time_text,
+};
 
 /// A younger prewrite belongs to a transaction that is just committing.
 const OLD_PREWRITE: Duration = Duration::from_secs(3);

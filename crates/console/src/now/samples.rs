@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_health::{Doctor, Node, State};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
+
+use crate::health::{Doctor, Node, State};
 
 /// All pages within this time share one state, so more tabs do not cause more questions.
 const MAX_AGE: Duration = Duration::from_millis(1500);

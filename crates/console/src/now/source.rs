@@ -1,11 +1,11 @@
 //! What is known about a source without a registry: directories, archives, or pumps that the user has named.
 
-use binlog_health::{Restorable, Restore, Verdict, time_text};
 use binlog_range::{Error, RangeFeed};
 use binlog_types::CommitTs;
 use maud::{Markup, html};
 
 use super::summary;
+use crate::health::{Restorable, Restore, Verdict, time_text};
 
 pub(super) fn describe(feed: &Result<RangeFeed, Error>) -> Markup {
     let feed = match feed {

@@ -1,8 +1,9 @@
 //! The top of the page: whether one could restore, and the findings.
 
-use binlog_health::{Finding, Restore, Severity, Verdict};
-use binlog_page::{Tone, badge};
+use binlog_monitor::page::{Tone, badge};
 use maud::{Markup, html};
+
+use crate::health::{Finding, Restore, Severity, Verdict};
 
 pub(super) fn verdict(restore: &Restore) -> Markup {
     let tone = match restore.verdict {

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use binlog_cluster::{NodeState, NodeStatus};
-use binlog_health::{Answer, Node, Pump, Server, State};
 use binlog_types::{NodeId, Ts};
 
 use super::cluster_now;
 use super::samples::Sample;
+use crate::health::{Answer, Node, Pump, Server, State};
 
 fn state(seconds: u64, transactions: u64) -> Arc<State> {
     let now = Ts::compose(1_800_000_000_000 + seconds * 1000, 0);

@@ -3,9 +3,9 @@
 //! Never ask for `/binlog/recover`: older versions ignore `op=status` there, and end the skipping of binlogs.
 
 use super::server::{Asker, read_metrics};
-use crate::failure::Failure;
-use crate::http::Reply;
-use crate::state::{Server, Tidb};
+use crate::health::failure::Failure;
+use crate::health::http::Reply;
+use crate::health::state::{Server, Tidb};
 
 pub(super) async fn ask(asker: &Asker, host: &str) -> Server<Tidb> {
     let ask_more = |reply: Reply| async move {

@@ -37,7 +37,7 @@ mod tests {
 
     #[test]
     fn the_metrics_of_an_original_pump_are_read() {
-        let metrics = Metrics(include_str!("../../../testdata/surface/pump-metrics.txt").to_owned());
+        let metrics = Metrics(include_str!("../../../../testdata/surface/pump-metrics.txt").to_owned());
         let size = |label| metrics.sum("binlog_pump_storage_storage_size_bytes", &[label]);
         assert_eq!((size("type=\"available\""), size("type=\"other\"")), (Some(72_310_603_776), None));
         let calls = |labels| metrics.sum("binlog_pump_rpc_duration_seconds_count", labels);

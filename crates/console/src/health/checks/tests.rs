@@ -5,10 +5,10 @@ use std::time::Duration;
 use binlog_cluster::{BinlogStatus, Hold, NodeState, NodeStatus, TidbServer};
 use binlog_types::{ClusterId, CommitTs, DoubtCause, Gap, NodeId, Range, Ts};
 
-use crate::Severity::{Note, Problem, Warning};
-use crate::{
+use crate::health::Severity::{self, Note, Problem, Warning};
+use crate::health::{
     Answer, Cause, ClockOffset, ClusterTime, Disk, Drainer, DrainerStatus, Failure, Node, Pump, Report,
-    Restorable, Server, Severity, State, TidbNode, Verdict,
+    Restorable, Server, State, TidbNode, Verdict,
 };
 
 const NOW: Ts = Ts::compose(1_800_000_000_000, 0);
@@ -68,7 +68,7 @@ fn expect(state: &State, verdict: Verdict, findings: &[(Severity, &str)]) -> Str
     let report = Report::of(state);
     let found: Vec<_> = report.findings.iter().map(|finding| (finding.severity, finding.check)).collect();
     assert_eq!((report.restore.verdict, &found[..]), (verdict, findings), "{report}");
-    let page = include_str!("../../../../docs/doctor.md");
+    let page = include_str!("../../../../../docs/doctor.md");
     assert!(found.iter().all(|(_, check)| page.contains(&format!("| `{check}` |"))), "{found:?}");
     report.to_string()
 }
@@ -221,7 +221,8 @@ fn old_binlogs_fill_a_disk_only_if_something_holds_gc_back() {
 fn a_table_in_doubt_is_a_problem_unless_an_operator_has_caused_it() {
     let mut state = healthy();
     for (cause, severity) in [(DoubtCause::Skip, Note), (DoubtCause::Import, Problem)] {
-        let doubt = crate::state::TableInDoubt { table: "shop.orders".into(), cause, reason: "why".into() };
+        let doubt =
+            crate::health::state::TableInDoubt { table: "shop.orders".into(), cause, reason: "why".into() };
         answer(&mut state.drainers[0]).status.as_mut().unwrap().tables_in_doubt.push(doubt);
         let text = expect(&state, Verdict::Yes, &[(severity, "in-doubt")]);
         assert!(text.contains("shop.orders (why)") && text.contains("binlogctl trust -node-id d1"), "{text}");

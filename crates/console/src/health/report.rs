@@ -6,11 +6,11 @@ use std::fmt;
 use binlog_types::{CommitTs, Ts, utc};
 use serde_json::json;
 
-use crate::checks;
-use crate::finding::{Finding, Severity};
-use crate::restore::Restore;
-use crate::state::State;
-use crate::words::counted;
+use crate::health::checks;
+use crate::health::finding::{Finding, Severity};
+use crate::health::restore::Restore;
+use crate::health::state::State;
+use crate::health::words::counted;
 
 /// The findings about a cluster, and whether one could restore now.
 #[derive(Clone, Debug)]

@@ -7,9 +7,9 @@ use binlog_range::RangeFeed;
 use binlog_types::{CommitTs, NodeId, Range};
 use serde::Serialize;
 
-use crate::failure::Cause;
-use crate::state::{Answer, State};
-use crate::words::{duration_text, time_text};
+use crate::health::failure::Cause;
+use crate::health::state::{Answer, State};
+use crate::health::words::{duration_text, time_text};
 
 /// A watermark that is older than this does not advance as it should.
 pub(crate) const MAX_WATERMARK_AGE: Duration = Duration::from_secs(60);

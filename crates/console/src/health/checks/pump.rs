@@ -6,11 +6,11 @@ use binlog_cluster::{NodeKind, NodeState};
 use binlog_types::{ByteSize, Gap};
 
 use super::server::{check_node, offline_command};
-use crate::finding::Severity::{Note, Problem, Warning};
-use crate::finding::{Findings, Severity};
-use crate::restore::MAX_WATERMARK_AGE;
-use crate::state::{Disk, Node, Pump, State};
-use crate::words::{counted, duration_text, time_text};
+use crate::health::finding::Findings;
+use crate::health::finding::Severity::{self, Note, Problem, Warning};
+use crate::health::restore::MAX_WATERMARK_AGE;
+use crate::health::state::{Disk, Node, Pump, State};
+use crate::health::words::{counted, duration_text, time_text};
 
 const DAY: Duration = Duration::from_secs(86_400);
 /// A watermark that is older than this is a problem.

@@ -7,10 +7,10 @@ use binlog_pull::{ConnectOptions, PumpClient};
 use binlog_types::{ClusterId, CommitTs, Gap, Ts};
 
 use super::server::{Asker, read_metrics};
-use crate::failure::Failure;
-use crate::http::Reply;
-use crate::metrics::Metrics;
-use crate::state::{Disk, Pump, Server};
+use crate::health::failure::Failure;
+use crate::health::http::Reply;
+use crate::health::metrics::Metrics;
+use crate::health::state::{Disk, Pump, Server};
 
 /// A shorter history says too little about how fast a store grows.
 const MIN_SPAN: Duration = Duration::from_secs(600);

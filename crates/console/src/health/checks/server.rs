@@ -6,10 +6,10 @@ use binlog_cli::shell_word;
 use binlog_cluster::{NodeKind, NodeState, NodeStatus};
 use binlog_types::Ts;
 
-use crate::failure::{Cause, Failure};
-use crate::finding::{Findings, Severity};
-use crate::state::{ClockOffset, Node, Server, State};
-use crate::words::{duration_text, time_text};
+use crate::health::failure::{Cause, Failure};
+use crate::health::finding::{Findings, Severity};
+use crate::health::state::{ClockOffset, Node, Server, State};
+use crate::health::words::{duration_text, time_text};
 
 /// An entry that is older than this is stale. A running node updates it every few seconds.
 const SILENT_AFTER: Duration = Duration::from_secs(60);

@@ -8,8 +8,8 @@ use binlog_types::{ClusterId, CommitTs, Gap, SourceGap, Ts};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-use crate::failure::Failure;
-use crate::restore::Restorable;
+use crate::health::failure::Failure;
+use crate::health::restore::Restorable;
 
 /// TiDB has no binlogs from this release on.
 const FIRST_WITHOUT_BINLOG: (u32, u32) = (8, 4);

@@ -3,9 +3,9 @@
 use hyper::{Method, StatusCode};
 
 use super::server::{Asker, read_metrics};
-use crate::failure::Failure;
-use crate::http::{HttpClient, Reply};
-use crate::state::{Drainer, Server};
+use crate::health::failure::Failure;
+use crate::health::http::{HttpClient, Reply};
+use crate::health::state::{Drainer, Server};
 
 pub(super) async fn ask(asker: &Asker, host: &str, token: Option<String>) -> Server<Drainer> {
     let ask_more = |reply: Reply| async move {

@@ -6,10 +6,10 @@ use binlog_cluster::{NodeKind, NodeState};
 use binlog_types::{CommitTs, DoubtCause};
 
 use super::server::{check_node, offline_command};
-use crate::finding::Findings;
-use crate::finding::Severity::{Note, Problem, Warning};
-use crate::state::{Drainer, DrainerStatus, Node, State};
-use crate::words::{counted, duration_text, time_text};
+use crate::health::finding::Findings;
+use crate::health::finding::Severity::{Note, Problem, Warning};
+use crate::health::state::{Drainer, DrainerStatus, Node, State};
+use crate::health::words::{counted, duration_text, time_text};
 
 const LAG_WARNING: Duration = Duration::from_secs(300);
 const LAG_PROBLEM: Duration = Duration::from_secs(3600);

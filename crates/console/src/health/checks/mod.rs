@@ -9,9 +9,9 @@ mod tests;
 mod tidb;
 
 pub use self::server::silent_for;
-use crate::finding::{Finding, Findings};
-use crate::restore::Restore;
-use crate::state::State;
+use crate::health::finding::{Finding, Findings};
+use crate::health::restore::Restore;
+use crate::health::state::State;
 
 /// Runs all checks.
 pub(crate) fn run(state: &State, restore: &Restore) -> Vec<Finding> {

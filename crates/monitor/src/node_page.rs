@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use axum::response::Response;
 use binlog_cluster::NodeState;
-use binlog_page::{Link, Page, Tone, badge, facts, meter, refreshing};
 use binlog_types::{ByteSize, CommitTs, utc};
 use maud::{Markup, html};
 
+use crate::page::{Link, Page, Tone, badge, facts, meter, refreshing};
 use crate::{Disk, DrainerReport, GapList, PumpReport, Report, Role};
 
 /// A node that is further behind is marked. A drainer that writes to a bucket is a minute behind by default.

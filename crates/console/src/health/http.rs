@@ -20,8 +20,8 @@ use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{self, CertificateError, ClientConfig, RootCertStore};
 
-use crate::certificate;
-use crate::failure::{Cause, Failure};
+use crate::health::certificate;
+use crate::health::failure::{Cause, Failure};
 
 /// A longer answer is a failure. The metrics of TiDB are the longest answer.
 const MAX_BODY_BYTES: usize = 16 << 20;

@@ -1,7 +1,5 @@
 //! The frame and the style sheet of all web pages: the console, and the own pages of pump and drainer.
 //!
-//! This crate is internal: its items may change in any release.
-//!
 //! Pages are [`maud`] templates, which escape every value. A page loads nothing from the network.
 //!
 //! - [`Page`]: the frame around the content of a page.

@@ -6,10 +6,10 @@ use binlog_types::ClockHandle;
 use hyper::Method;
 use tokio::sync::Semaphore;
 
-use crate::failure::{Deadline, Failure};
-use crate::http::{HttpClient, Reply};
-use crate::metrics::Metrics;
-use crate::state::{Answer, ClockOffset, Server};
+use crate::health::failure::{Deadline, Failure};
+use crate::health::http::{HttpClient, Reply};
+use crate::health::metrics::Metrics;
+use crate::health::state::{Answer, ClockOffset, Server};
 
 /// What the questions of one step share.
 pub(super) struct Asker {

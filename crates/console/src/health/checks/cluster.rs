@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use binlog_cluster::NodeState;
 
 use super::server::{check_certificate, check_clock, check_server, tls_advice};
-use crate::failure::Cause;
-use crate::finding::Severity::{Note, Problem, Warning};
-use crate::finding::{Finding, Findings};
-use crate::restore::{Restore, Verdict};
-use crate::state::{Answer, ClockOffset, Node, State};
-use crate::words::time_text;
+use crate::health::failure::Cause;
+use crate::health::finding::Severity::{Note, Problem, Warning};
+use crate::health::finding::{Finding, Findings};
+use crate::health::restore::{Restore, Verdict};
+use crate::health::state::{Answer, ClockOffset, Node, State};
+use crate::health::words::time_text;
 
 pub(super) fn check(state: &State, restore: &Restore, all: &mut Vec<Finding>) {
     check_pd(state, all);

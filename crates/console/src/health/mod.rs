@@ -1,7 +1,5 @@
 //! Asks a cluster for its state, and makes findings of it. `binlogctl doctor` and the console show them.
 //!
-//! This crate is internal: its items may change in any release.
-//!
 //! - [`Doctor`]: asks PD, TiDB, the pumps and the drainers. It changes nothing, and never fails as a whole.
 //! - [`State`]: their answers, and a [`Failure`] for each answer that is missing.
 //! - [`Report`]: the [`Finding`]s, and whether one could [`Restore`] now. It depends only on the state.

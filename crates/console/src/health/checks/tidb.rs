@@ -3,9 +3,9 @@
 use binlog_cluster::BinlogStatus;
 
 use super::server::{check_server, tls_advice};
-use crate::finding::Findings;
-use crate::finding::Severity::{Note, Problem, Warning};
-use crate::state::{State, TidbNode};
+use crate::health::finding::Findings;
+use crate::health::finding::Severity::{Note, Problem, Warning};
+use crate::health::state::{State, TidbNode};
 
 const NEW_BACKUP: &str = "take a new full backup, and load it into the destinations of the drainers";
 
