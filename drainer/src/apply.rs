@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_catalog::Event;
+use binlog_formats::messages::Decoded;
 use binlog_pull::EventBatch;
-use binlog_secondary::Decoded;
 use binlog_sink::{Checkpoint, Sink, Ticket};
 use binlog_types::{CommitTs, Doubt, DoubtCause, SchemaVersion};
 use prometheus::HistogramTimer;

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use binlog_archive::WriterOptions;
 use binlog_catalog::{TableFilter, UnknownDdlPolicy};
 use binlog_cli::{HostPort, HttpGuard, default_ip_address, normalize_pd_urls};
+use binlog_formats::files::WriterOptions;
 use binlog_sink::{LoopbackMarks, MySqlDestination, RecycleBin, SinkOptions};
 use binlog_types::{ClusterId, CommitTs, NodeId, SystemClock, TlsConfig, capped_seconds, parse_retention};
 use jiff::tz::TimeZone;

@@ -3,8 +3,9 @@
 use std::fs;
 use std::path::PathBuf;
 
-use binlog_archive::{Archive, Decoder, FileName, MAGIC, Statement, TextSchema, rename_databases};
 use binlog_catalog::Ddl;
+use binlog_catalog::ddl::{Statement, TextSchema, rename_databases};
+use binlog_formats::files::{Archive, Decoder, FileName, MAGIC};
 use binlog_types::{CommitTs, JobId, Range, SchemaVersion, StartTs};
 use jiff::tz::TimeZone;
 

@@ -2,27 +2,25 @@
 //! DROP and TRUNCATE statements, and the largest and longest transactions.
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::fs;
 use std::future::Future;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use std::{fmt, fs};
 
-use binlog_archive::{Statement, StatementEffect};
+use binlog_catalog::ddl::{Statement, StatementEffect};
 use binlog_catalog::{Ddl, Event, SchemaChange, TableKind, Transaction};
 use binlog_range::{CheckedRange, CountedInterval, Counting, RangeSettings, ReadBytes};
 use binlog_render::csv_field;
 use binlog_types::{CommitTs, StartTs, Ts, local_time, utc};
 
-use crate::advice::SourceFlags;
-use crate::chart::interval_time;
+use crate::advice::{self, SourceFlags};
+use crate::chart::{self, interval_time};
 use crate::counts::RowCounts;
 use crate::error::Error;
 use crate::interval::{counted_interval, start_of_interval};
 use crate::read_events::read_events;
 use crate::summary::Summary;
-use crate::{advice, chart};
 
 const MAX_BAR_CHARS: u64 = 40;
 /// The most intervals shown per table, and the most DROP and TRUNCATE statements listed. The CSV file contains all

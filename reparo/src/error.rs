@@ -235,7 +235,7 @@ pub enum Error {
     },
     /// A full backup cannot be read.
     #[error(transparent)]
-    Backup(#[from] binlog_backup::Error),
+    Backup(#[from] binlog_formats::backup::Error),
     /// The backup contains TIMESTAMP values, but does not record their time zone.
     #[error(
         "{backup}: the table {table} has TIMESTAMPs, but the backup does not say in which time zone, as Dumpling never does. Add -backup-time-zone \

@@ -1,6 +1,6 @@
 //! The settings of a restore that only the program has. The library's settings cannot gain fields.
 
-use binlog_backup::DumpForm;
+use binlog_formats::backup::DumpForm;
 use binlog_types::ByteSize;
 use serde::Deserialize;
 use toml::Value;

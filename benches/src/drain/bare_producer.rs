@@ -3,11 +3,11 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
+use binlog_formats::messages::message::Binlog;
 use binlog_kafka::rdkafka::consumer::{BaseConsumer, Consumer as _};
 use binlog_kafka::rdkafka::producer::{BaseRecord, DefaultProducerContext, Producer as _, ThreadedProducer};
 use binlog_kafka::rdkafka::{Message as _, Offset, TopicPartitionList};
 use binlog_kafka::{ClientSettings, Context};
-use binlog_secondary::message::Binlog;
 use binlog_testkit::KafkaBroker;
 use binlog_types::CommitTs;
 use prost::Message as _;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_catalog::Event;
+use binlog_formats::messages::{Chunks, Decoder};
 use binlog_kafka::{ReadError, ReceivedMessage};
-use binlog_secondary::{Chunks, Decoder};
 use binlog_types::{CommitTs, Range};
 use bytes::Bytes;
 use tokio::sync::mpsc;

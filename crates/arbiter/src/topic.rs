@@ -4,8 +4,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use binlog_formats::messages::Chunks;
 use binlog_kafka::{Consumer, ReadError, ReceivedMessage};
-use binlog_secondary::Chunks;
 use binlog_types::CommitTs;
 use tokio_util::sync::CancellationToken;
 

@@ -8,6 +8,8 @@
 //! - [`sql`] splits statements into tokens.
 
 pub mod codec;
+#[doc(hidden)]
+pub mod ddl;
 mod ddl_text;
 pub mod encode;
 mod error;

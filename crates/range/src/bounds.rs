@@ -5,7 +5,7 @@
 
 use std::path::PathBuf;
 
-use binlog_backup::Backup;
+use binlog_formats::backup::Backup;
 use binlog_types::{ClusterId, CommitTs, Ts, is_plausible_ts, local_time, parse_ts, time_in_zone};
 use jiff::tz::{Offset, TimeZone};
 

@@ -3,9 +3,9 @@
 use std::fs;
 use std::path::Path;
 
-use binlog_archive::FileName;
 use binlog_bucket::{Listing, Location};
 use binlog_cluster::EmbeddedCluster;
+use binlog_formats::files::FileName;
 
 use crate::error::Error;
 

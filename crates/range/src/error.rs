@@ -25,7 +25,7 @@ pub enum Error {
     },
     /// The TSO of a full backup cannot be read.
     #[error(transparent)]
-    InvalidBackup(#[from] binlog_backup::Error),
+    InvalidBackup(#[from] binlog_formats::backup::Error),
     /// PD or the registry cannot be read.
     #[error("cannot reach the cluster")]
     ClusterUnavailable(#[from] binlog_cluster::Error),
@@ -173,7 +173,7 @@ pub enum Error {
     },
     /// Binlog files cannot be read further.
     #[error("cannot read the binlog files")]
-    ArchiveFailed(#[from] binlog_archive::Error),
+    ArchiveFailed(#[from] binlog_formats::files::Error),
     /// The texts of the DDLs in binlog files do not tell enough about a table.
     #[error(
         "the binlog files do not tell SQLite enough at commit_ts {commit_ts}: {why}. Restore into a new file, and \

@@ -1,7 +1,7 @@
 //! Reads a range of binlogs from pumps, store directories or binlog files, after checking that none are missing.
 //!
 //! - [`RangeSettings`]: the source, the bounds and the tables, from a program's flags.
-//! - [`Bounds`]: the start and the end as TSOs. A [full backup](binlog_backup::Backup) can be the start.
+//! - [`Bounds`]: the start and the end as TSOs. A [full backup](binlog_formats::backup::Backup) can be the start.
 //! - [`CheckedRange`]: the range, after the check. Start here.
 //! - [`RangeReader`]: reads the events of the range, in order.
 //! - [`Holding`]: what each pump of the source has.
@@ -46,7 +46,7 @@ mod renames;
 mod scan_totals;
 mod settings;
 
-pub use binlog_backup::Backup;
+pub use binlog_formats::backup::Backup;
 pub use binlog_index::{Counting, RowKey, Selection, fold_text};
 pub use bounds::{Bounds, BoundsSettings};
 pub use checked_range::CheckedRange;

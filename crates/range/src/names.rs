@@ -4,8 +4,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use binlog_archive::{Archive, Part, Statement, Subject};
+use binlog_catalog::ddl::{Statement, Subject};
 use binlog_catalog::{SchemaHistory, TableFilter, wildcard_pattern};
+use binlog_formats::files::{Archive, Part};
 use binlog_proto::store::SchemaObject;
 use binlog_types::{CommitTs, Range, SchemaVersion};
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use binlog_archive::rename_databases;
+use binlog_catalog::ddl::rename_databases;
 use binlog_catalog::{Database, Ddl, Event, Remarks, SchemaChange, TableRef};
 
 use crate::error::Error;

@@ -28,6 +28,9 @@
 
 mod csv;
 mod json;
+#[cfg(feature = "parquet")]
+#[doc(hidden)]
+pub mod parquet;
 mod print;
 #[cfg(test)]
 mod samples;

@@ -195,7 +195,7 @@ pub enum Error {
     },
     /// The binlog files cannot be written.
     #[error(transparent)]
-    Files(#[from] binlog_archive::Error),
+    Files(#[from] binlog_formats::files::Error),
     /// An earlier write to the binlog files has failed or panicked.
     #[error("the writer of the binlog files has failed; start again to continue from the checkpoint")]
     FileWriterFailed,

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use binlog_archive::{BucketWriter, Error, UploadOptions, Writer, WriterOptions};
 use binlog_catalog::Event;
+use binlog_formats::files::{BucketWriter, Error, UploadOptions, Writer, WriterOptions};
 use binlog_types::CommitTs;
 
 use crate::Checkpoint;

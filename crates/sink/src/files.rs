@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use binlog_archive::{UploadOptions, WriterOptions};
 use binlog_catalog::Event;
+use binlog_formats::files::{UploadOptions, WriterOptions};
 use binlog_types::{CommitTs, SchemaVersion, SystemClock};
 use jiff::tz::TimeZone;
 use tokio::task::spawn_blocking;

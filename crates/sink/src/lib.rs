@@ -47,7 +47,7 @@ mod warn_once;
 #[doc(hidden)]
 pub mod internals;
 
-pub use binlog_archive::UploadOptions;
+pub use binlog_formats::files::UploadOptions;
 pub use checkpoint::checkpoint_of_row;
 pub use ddl::recycle_bin::RecycleBin;
 pub use ddl::scope::DdlScope;

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::path::PathBuf;
 
 use binlog_catalog::Event;
+use binlog_formats::messages::Packer;
 use binlog_kafka::{Producer, ProducerSettings};
-use binlog_secondary::Packer;
 use binlog_types::CommitTs;
 use jiff::tz::TimeZone;
 use tokio::task::spawn_blocking;

@@ -21,7 +21,7 @@ pub enum RelayError {
     },
     /// The files cannot be listed or created.
     #[error(transparent)]
-    Files(#[from] binlog_archive::Error),
+    Files(#[from] binlog_formats::files::Error),
     /// A record is damaged, and not merely the incomplete last one.
     #[error("the relay log is damaged in {} at offset {offset}; it is complete only through commit_ts {through}", path.display())]
     Damaged {

@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::vec::IntoIter;
 
-use binlog_archive::FileInfo;
-use binlog_archive::framing::{CheckedRecord, CheckedRecords, list_files};
-use binlog_secondary::message::Binlog;
-use binlog_secondary::{Decoded, Decoder, read_message};
+use binlog_formats::files::FileInfo;
+use binlog_formats::files::framing::{CheckedRecord, CheckedRecords, list_files};
+use binlog_formats::messages::message::Binlog;
+use binlog_formats::messages::{Decoded, Decoder, read_message};
 use binlog_types::CommitTs;
 use jiff::tz::TimeZone;
 use prost::Message as _;

@@ -4,9 +4,9 @@ use std::collections::HashSet;
 use std::mem;
 use std::path::Path;
 
-use binlog_archive::framing::list_files;
 use binlog_catalog::Event;
-use binlog_secondary::Decoded;
+use binlog_formats::files::framing::list_files;
+use binlog_formats::messages::Decoded;
 use binlog_sink::{Checkpoint, Destination, Session, Sink, TableMapper, key_columns};
 use binlog_types::{ClusterId, CommitTs, SchemaVersion};
 use jiff::tz::TimeZone;

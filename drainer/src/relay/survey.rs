@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use binlog_archive::framing::list_files;
+use binlog_formats::files::framing::list_files;
 use binlog_types::{CommitTs, Range};
 use jiff::tz::TimeZone;
 

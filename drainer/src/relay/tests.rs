@@ -4,14 +4,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use binlog_archive::WriterOptions;
-use binlog_archive::framing::list_files;
 use binlog_catalog::meta::{parse_table, table_json};
 use binlog_catalog::{
     ChangeKind, Chunk, ColumnType, Ddl, Event, RowChange, SchemaChange, TableBuilder, TableRef, Transaction,
     Value,
 };
-use binlog_secondary::Decoded;
+use binlog_formats::files::WriterOptions;
+use binlog_formats::files::framing::list_files;
+use binlog_formats::messages::Decoded;
 use binlog_sink::Checkpoint;
 use binlog_testkit::fixtures;
 use binlog_types::{ClusterId, CommitTs, JobId, SchemaVersion, StartTs, SystemClock, TableId};

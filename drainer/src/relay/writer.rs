@@ -5,11 +5,11 @@ use std::fs::{self, OpenOptions};
 use std::mem;
 use std::path::{Path, PathBuf};
 
-use binlog_archive::framing::{MAX_PAYLOAD, RecordFile, list_files, new_path, open_file};
-use binlog_archive::{FileInfo, WriterOptions};
 use binlog_catalog::Event;
-use binlog_secondary::Encoder;
-use binlog_secondary::message::Binlog;
+use binlog_formats::files::framing::{MAX_PAYLOAD, RecordFile, list_files, new_path, open_file};
+use binlog_formats::files::{FileInfo, WriterOptions};
+use binlog_formats::messages::Encoder;
+use binlog_formats::messages::message::Binlog;
 use binlog_sink::Checkpoint;
 use binlog_types::{ClusterId, CommitTs};
 use prost::Message as _;

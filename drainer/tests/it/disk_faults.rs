@@ -4,8 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use binlog_archive::Archive;
-use binlog_archive::framing::list_files;
+use binlog_formats::files::Archive;
+use binlog_formats::files::framing::list_files;
 use binlog_server::Pump;
 use binlog_testdisk::{Disk, SmallDisk, rounds, seed};
 use binlog_testkit::Process;

@@ -6,8 +6,8 @@ mod topic;
 use std::time::Duration;
 
 use binlog_catalog::encode::{Mutation, delete_row, insert_row, prewrite_value};
+use binlog_formats::messages::message;
 use binlog_proto::binlog::{Binlog, BinlogType};
-use binlog_secondary::message;
 use binlog_testkit::{Client, KafkaBroker, Mariadb, Process, wait_until};
 use binlog_types::{SchemaVersion, TableId};
 use prost::Message as _;

@@ -237,7 +237,7 @@ mod tests {
         next.finish(&[], Some(CommitTs::new(470640824479907845)), 0, 0).unwrap();
         let names: Vec<String> = backup.list().unwrap().files.into_iter().map(|(name, _)| name).collect();
         assert_eq!(names, ["checksums.json", "metadata"]);
-        let found = binlog_backup::find_backups(&location("backups").full_path()).unwrap();
+        let found = binlog_formats::backup::find_backups(&location("backups").full_path()).unwrap();
         assert_eq!(found, [backup.full_path()]);
         other.bucket().unwrap().create("notes.txt", b"x").unwrap();
         for taken in [backup, other] {

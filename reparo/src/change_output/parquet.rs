@@ -4,7 +4,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::path::Path;
 
 use binlog_catalog::Event;
-use binlog_parquet::{Content, Limits, Settings, Writer};
+use binlog_render::parquet::{Content, Limits, Settings, Writer};
 use binlog_types::Range;
 
 use super::writer::{ChangeWriter, Rows};
@@ -55,6 +55,6 @@ impl ChangeWriter for ParquetOutput {
     }
 }
 
-fn boxed(error: binlog_parquet::Error) -> Error {
+fn boxed(error: binlog_render::parquet::Error) -> Error {
     Error::Parquet(error.into())
 }

@@ -16,8 +16,8 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
 
-use binlog_backup::{Backup, BackupFiles, BackupKind, DumpForm};
 use binlog_catalog::Event;
+use binlog_formats::backup::{Backup, BackupFiles, BackupKind, DumpForm};
 use binlog_range::{CheckedRange, Error as RangeError, RangeSettings};
 use binlog_sink::{Destination, Session};
 use binlog_types::{CommitTs, Ts};
@@ -27,13 +27,14 @@ use self::base_tables::BaseTables;
 use self::metrics::DrillMetrics;
 use self::scratch::Scratch;
 use self::scratch_file::ScratchFile;
-pub use self::settings::DrillSettings;
 use crate::action_log::ActionLog;
 use crate::error::Error;
 use crate::load::load_and_restore;
 use crate::prove::{ProveReport, ProveSettings};
 use crate::read_events::read_events;
 use crate::restore::settings::{BackupToLoad, DestinationSettings, RestoreSettings};
+
+pub use self::settings::DrillSettings;
 
 /// The default name prefix of scratch databases. `-rename` overrides the names.
 const PREFIX: &str = "reparo_drill_";

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use binlog_backup::TableName;
+use binlog_formats::backup::TableName;
 use binlog_range::Renames;
 
 use super::table::LoadTable;

@@ -22,7 +22,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use binlog_backup::DumpForm;
+use binlog_formats::backup::DumpForm;
 use binlog_range::CheckedRange;
 use binlog_sink::{Destination, Doubts};
 use binlog_types::{ByteSize, CommitTs, Range};

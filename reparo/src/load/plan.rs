@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
-use binlog_backup::{Backup, BackupKind};
 use binlog_bucket::Location;
+use binlog_formats::backup::{Backup, BackupKind};
 use binlog_sink::{Destination, Session};
 use binlog_types::{ByteSize, ClusterId};
 

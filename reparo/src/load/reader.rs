@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
-use binlog_backup::{Batch, BatchReader, DumpForm};
+use binlog_formats::backup::{Batch, BatchReader, DumpForm};
 use tokio::sync::mpsc::Sender;
 
 use super::selection::SelectedBackup;

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeSet, HashSet};
 
-use binlog_archive::rename_databases;
-use binlog_backup::OtherObject;
 use binlog_catalog::Ddl;
+use binlog_catalog::ddl::rename_databases;
 use binlog_catalog::sql::tokens;
+use binlog_formats::backup::OtherObject;
 use binlog_sink::{Destination, Doubts, TableMapper};
 use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs};
 

@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use binlog_backup::{BackupFiles, BackupTable, BatchReader, DataFile, DumpForm};
 use binlog_catalog::sql::tokens;
+use binlog_formats::backup::{BackupFiles, BackupTable, BatchReader, DataFile, DumpForm};
 use binlog_range::RangeSettings;
 use sha2::{Digest as _, Sha256};
 

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use binlog_backup::TableName;
+use binlog_formats::backup::TableName;
 use binlog_sink::{Destination, Session};
 
 use crate::error::Error;

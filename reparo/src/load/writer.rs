@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_backup::{Batch, TableName};
+use binlog_formats::backup::{Batch, TableName};
 use binlog_sink::{Destination, Error as SinkError, Session};
 use parking_lot::Mutex;
 use tokio::sync::mpsc::Receiver;

@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use binlog_archive::conventions::ddl_query;
-use binlog_archive::{Name as NameInStatement, Statement, StatementEffect};
+use binlog_catalog::ddl::{Name as NameInStatement, Statement, StatementEffect};
 use binlog_catalog::{Ddl, TableFilter};
+use binlog_formats::files::conventions::ddl_query;
 use binlog_types::CommitTs;
 
 use super::expected::TableName;

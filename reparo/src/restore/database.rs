@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use binlog_archive::has_definition;
 use binlog_catalog::{Event, Transaction};
+use binlog_formats::files::has_definition;
 use binlog_pull::EventBatch;
 use binlog_range::{CheckedRange, RangeFeed};
 use binlog_sink::{Checkpoint, Doubts, TableMapper};

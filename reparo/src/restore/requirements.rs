@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use binlog_archive::{Statement, Subject};
+use binlog_catalog::ddl::{Statement, Subject};
 use binlog_catalog::{Ddl, SchemaChange, TableRef, Transaction};
 use binlog_sink::{Destination, Session};
 use binlog_types::CommitTs;

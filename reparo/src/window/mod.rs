@@ -6,15 +6,15 @@ mod settings;
 
 use std::path::PathBuf;
 
-use binlog_backup::{Backup, BackupFiles, BackupKind, find_backups};
+use binlog_formats::backup::{Backup, BackupFiles, BackupKind, find_backups};
 use binlog_range::{RangeFeed, RangeSettings, UnreachablePump};
 use binlog_types::Range;
 
-pub use report::{BackupWindow, Window};
-pub use settings::WindowSettings;
-
 use crate::advice::SourceFlags;
 use crate::error::Error;
+
+pub use report::{BackupWindow, Window};
+pub use settings::WindowSettings;
 
 /// Compares the ranges that the pumps hold with the positions of the backups. Changes nothing.
 ///
@@ -59,7 +59,7 @@ pub async fn window(settings: &WindowSettings) -> Result<Window, Error> {
     })
 }
 
-type ReadBackup = (PathBuf, Result<Backup, binlog_backup::Error>);
+type ReadBackup = (PathBuf, Result<Backup, binlog_formats::backup::Error>);
 
 fn read_backups(paths: &[PathBuf]) -> Result<Vec<ReadBackup>, Error> {
     let mut backups = Vec::new();
@@ -73,7 +73,7 @@ fn read_backups(paths: &[PathBuf]) -> Result<Vec<ReadBackup>, Error> {
 }
 
 /// Checks that a restore could load the files of a dump. Reads no rows.
-fn with_loadable_files(backup: Backup) -> Result<Backup, binlog_backup::Error> {
+fn with_loadable_files(backup: Backup) -> Result<Backup, binlog_formats::backup::Error> {
     let BackupKind::Directory(path) = &backup.kind else { return Ok(backup) };
     let files = BackupFiles::read(path)?;
     if !files.has_checksums
@@ -81,7 +81,7 @@ fn with_loadable_files(backup: Backup) -> Result<Backup, binlog_backup::Error> {
         && files.tables.iter().all(|table| table.files.is_empty())
     {
         let why = "it has tables, but no file with rows. Was it made with --no-data?".to_owned();
-        return Err(binlog_backup::Error::Invalid { path: path.clone(), why });
+        return Err(binlog_formats::backup::Error::Invalid { path: path.clone(), why });
     }
     Ok(backup)
 }

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use binlog_backup::Backup;
+use binlog_formats::backup::Backup;
 use binlog_range::Holding;
 use binlog_types::{CommitTs, Range, local_time, utc};
 use serde_json::{Value, json};

@@ -1,10 +1,10 @@
 //! Reads a range of binlog files, and makes batches of their events.
 
-use binlog_archive::{
-    Archive, Decoder, Error as ArchiveError, Part, Records, Statement, StatementEffect, Subject, TextSchema,
-    has_definition,
-};
+use binlog_catalog::ddl::{Statement, StatementEffect, Subject, TextSchema};
 use binlog_catalog::{Ddl, Event, TableFilter};
+use binlog_formats::files::{
+    Archive, Decoder, Error as ArchiveError, Part, Records, complete_row, has_definition,
+};
 use binlog_pull::filter_event;
 use binlog_types::{CommitTs, Gap, Range, SourceGap};
 
@@ -142,7 +142,7 @@ impl FileReader {
                 };
                 txn.changes
                     .iter_mut()
-                    .try_for_each(|change| schema.complete_row(change))
+                    .try_for_each(|change| complete_row(schema, change))
                     .map_err(no_definition)?;
                 Ok(Some(Event::Transaction(txn)))
             }

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use binlog_archive::{Archive, Part};
 use binlog_catalog::{SchemaChange, TableFilter};
+use binlog_formats::files::{Archive, Part};
 use binlog_types::{CommitTs, Range, TableId, local_time};
 use tokio::sync::mpsc;
 

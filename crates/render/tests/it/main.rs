@@ -2,13 +2,16 @@
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+#[cfg(feature = "parquet")]
+mod parquet_files;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use binlog_archive::{Archive, Decoder};
 use binlog_catalog::meta::{job_history_range, objects_of_job};
 use binlog_catalog::{Event, Interpreted, Interpreter, Start};
+use binlog_formats::files::{Archive, Decoder};
 use binlog_proto::binlog::{Binlog, BinlogType};
 use binlog_proto::prewrite_body;
 use binlog_render::Format;

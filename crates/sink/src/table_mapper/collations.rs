@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use binlog_archive::{Statement, Subject};
+use binlog_catalog::ddl::{Statement, Subject};
 use binlog_catalog::sql::tokens;
 
 use crate::{Error as SinkError, Session};

@@ -1,7 +1,7 @@
 //! Runs the DDL of binlog files. The files contain the text that TiDB executed. The mapper changes the text if the destination needs another form.
 
-use binlog_archive::{Statement, Subject};
 use binlog_catalog::Ddl;
+use binlog_catalog::ddl::{Statement, Subject};
 use binlog_catalog::sql::{Token, tokens};
 use binlog_types::{Doubt, DoubtCause};
 

@@ -2,7 +2,7 @@
 //!
 //! The file has the texts of all DDLs. Each start makes the definitions from them again.
 
-use binlog_archive::TextSchema;
+use binlog_catalog::ddl::TextSchema;
 use binlog_catalog::{Ddl, SchemaChange};
 use binlog_types::{ClusterId, CommitTs};
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use binlog_archive::{Name, Statement, StatementEffect};
+use binlog_catalog::ddl::{Name, Statement, StatementEffect};
 use binlog_catalog::sql::tokens;
 use binlog_catalog::{Ddl, Event, SchemaChange, Table, TableRef};
 use binlog_types::{CommitTs, SchemaVersion, TableId};

@@ -1,6 +1,6 @@
 //! Spells the names in a DDL as the destination does. TiDB ignores their case, but MySQL and MariaDB on Linux do not.
 
-use binlog_archive::{Statement, Subject, rename_databases};
+use binlog_catalog::ddl::{Statement, Subject, rename_databases};
 use binlog_catalog::sql::tokens;
 
 use crate::sql::literal;

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use binlog_archive::{Archive, Part};
 use binlog_e2e::{System, program};
+use binlog_formats::files::{Archive, Part};
 use binlog_proto::pb_binlog::{Binlog, Column};
 use binlog_testkit::{Mariadb, Process, Replayer, assert_same, fixtures};
 use binlog_types::{CommitTs, Range, Ts};

@@ -5,12 +5,12 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
-use binlog_archive::{Writer, WriterOptions};
 use binlog_catalog::{
     ChangeKind, Chunk, ColumnType, Ddl, Event, RowChange, SchemaChange, TableBuilder, TableRef, Transaction,
     Value,
 };
 use binlog_e2e::{System, program};
+use binlog_formats::files::{Writer, WriterOptions};
 use binlog_testkit::{Mariadb, Process, Replayer, assert_same, fixtures};
 use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, SystemClock, TableId};
 use sqlx::{Connection as _, SqliteConnection};

@@ -147,7 +147,7 @@ async fn a_large_transaction_is_completed_or_not_begun() {
     // The drainer is killed when the relay log has the first rows.
     let mut drainer = start();
     assert!(wait_until(LIMIT, || !is_consistent(&server)), "{}", drainer.output());
-    let last_file = binlog_archive::framing::list_files(&relay_dir).unwrap().pop().unwrap().path;
+    let last_file = binlog_formats::files::framing::list_files(&relay_dir).unwrap().pop().unwrap().path;
     let size = || fs::metadata(&last_file).map_or(u64::MAX, |metadata| metadata.len());
     let old_size = size();
     source.put("keyless", rows(LARGE_ROWS..2 * LARGE_ROWS)).await.unwrap();

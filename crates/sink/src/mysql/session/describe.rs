@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use binlog_archive::conventions::unquoted_text;
+use binlog_catalog::ddl::unquoted_text;
 use binlog_catalog::sql::{TokenKind, tokens};
 use binlog_catalog::{Column, ColumnType, Index, IndexColumn, Table, flag, tp};
 

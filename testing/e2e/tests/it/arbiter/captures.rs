@@ -1,6 +1,6 @@
 //! Applies the messages of the original drainer, and compares the destination with TiDB's tables.
 
-use binlog_secondary::message::Binlog;
+use binlog_formats::messages::message::Binlog;
 use binlog_testkit::{Comparison, DatabaseContents, KafkaBroker, Mariadb, assert_same, fixtures};
 use bytes::Bytes;
 use prost::Message as _;

@@ -1,7 +1,7 @@
 //! How an arbiter continues, and what stops it.
 
 use binlog_e2e::program;
-use binlog_secondary::message::{
+use binlog_formats::messages::message::{
     Binlog, BinlogType, Column, ColumnInfo, DdlData, DmlData, Key, Mutation, Row, Table,
 };
 use binlog_testkit::{KafkaBroker, Mariadb, Process, free_port};

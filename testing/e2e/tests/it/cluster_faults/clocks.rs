@@ -163,7 +163,7 @@ async fn a_drainer_keeps_its_binlog_files() {
         let text = fs::read_to_string(site.path("drainer/savepoint")).ok()?;
         text.lines().find_map(|line| line.strip_prefix("commitTS = ")?.parse().ok())
     };
-    let files = || binlog_archive::framing::list_files(&dir).unwrap().len();
+    let files = || binlog_formats::files::framing::list_files(&dir).unwrap().len();
     for (part, days) in [0, 30, -30].into_iter().enumerate() {
         clock.set(days);
         let mut drainer = site.start_drainer_with(&syncer);

@@ -1,6 +1,6 @@
 //! The tables of arbiters that were killed in the middle of a topic, in MariaDB and in SQLite.
 
-use binlog_secondary::message::Binlog;
+use binlog_formats::messages::message::Binlog;
 use binlog_testkit::{Comparison, KafkaBroker, Mariadb, assert_same, fixtures};
 use bytes::Bytes;
 use prost::Message as _;

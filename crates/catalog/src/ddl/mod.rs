@@ -1,0 +1,24 @@
+//! Reads the text of a DDL. Binlog files, Kafka messages and backups have only this text, and no DDL job.
+//!
+//! This module is internal: its items may change in any release.
+//!
+//! - [`Statement`] finds the objects that a DDL names, and rewrites it for other servers.
+//! - [`StatementEffect`] says what the DDL does to tables and their rows.
+//! - [`TextSchema`] derives the definitions of tables from all DDLs.
+//! - [`rename_databases`] changes the names of databases in it.
+
+mod databases;
+mod effect;
+mod parser;
+mod rewrite;
+mod statement;
+mod text_column;
+mod text_schema;
+mod text_table;
+
+pub use databases::rename_databases;
+pub use effect::StatementEffect;
+pub use parser::{Name, Subject};
+pub use rewrite::AddedPrimaryKey;
+pub use statement::{Statement, unquoted_text};
+pub use text_schema::TextSchema;

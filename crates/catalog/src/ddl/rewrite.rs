@@ -1,0 +1,274 @@
+//! Rewrites TiDB-specific syntax for destinations that do not support it.
+
+use super::parser::{Name, Parser, closing_bracket, split_at_commas};
+use crate::ddl::effect::StatementEffect;
+use crate::ddl::statement::Statement;
+use crate::sql::{Token, TokenKind, tokens};
+
+/// The primary key that an ALTER TABLE adds.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AddedPrimaryKey {
+    /// The table.
+    pub table: Name,
+    /// The key's columns, in order.
+    pub columns: Vec<String>,
+}
+
+/// An ALTER TABLE.
+struct Alter<'a> {
+    table: Name,
+    words: Vec<Token<'a>>,
+    /// The position in `words` of the first clause, after the table's name.
+    first: usize,
+}
+
+impl<'a> Statement<'a> {
+    fn alter(&self) -> Option<Alter<'a>> {
+        let words: Vec<Token<'a>> = tokens(self.text).collect();
+        let mut parser = Parser { words: &words, at: 0 };
+        if !parser.take_word("alter") || parser.take_object_kind() != Some("table") {
+            return None;
+        }
+        parser.skip_if_exists();
+        let (database, table) = parser.table()?;
+        let table = (database.or_else(|| self.database.clone()), table);
+        let first = parser.at;
+        Some(Alter { table, words, first })
+    }
+
+    /// Splits a DROP or TRUNCATE PARTITION into one statement per partition. Empty for other statements.
+    pub fn partitions_one_by_one(&self) -> Vec<String> {
+        let Some(Alter { words, first, .. }) = self.alter() else { return Vec::new() };
+        let is = |at: usize, word: &str| words.get(at).is_some_and(|token| token.is_word(word));
+        if !(is(first, "drop") || is(first, "truncate")) || !is(first + 1, "partition") {
+            return Vec::new();
+        }
+        let names = if is(first + 2, "if") { first + 4 } else { first + 2 };
+        let head = words.get(first + 1).and_then(|word| self.text.get(..word.end())).unwrap_or_default();
+        // Do not split a clause in an executable comment (`/*! … */`): `head` would leave the comment open.
+        if head.rfind("/*") > head.rfind("*/") {
+            return Vec::new();
+        }
+        let names = words.get(names..).unwrap_or_default().iter().filter_map(Token::name);
+        names.map(|name| format!("{head} `{}`", name.replace('`', "``"))).collect()
+    }
+
+    /// The primary key that the statement adds to a table; `None`: it adds none.
+    pub fn added_primary_key(&self) -> Option<AddedPrimaryKey> {
+        let Alter { table, words, first } = self.alter()?;
+        let clauses = words.get(first..)?;
+        let key = clauses
+            .windows(2)
+            .position(|pair| matches!(pair, [a, b] if a.is_word("primary") && b.is_word("key")))?;
+        let open = clauses.iter().skip(key).position(|token| token.is_symbol('('))? + key;
+        let (mut columns, mut depth, mut begins) = (Vec::new(), 0u32, true);
+        for token in clauses.iter().skip(open + 1) {
+            match token.kind {
+                TokenKind::Symbol('(') => depth += 1,
+                TokenKind::Symbol(')') if depth == 0 => break,
+                TokenKind::Symbol(')') => depth -= 1,
+                TokenKind::Symbol(',') => begins = true,
+                _ if std::mem::take(&mut begins) => columns.extend(token.name()),
+                _ => {}
+            }
+        }
+        Some(AddedPrimaryKey { table, columns })
+    }
+
+    /// Adds `clause` to an ALTER TABLE, in front of its other clauses; `None` for other statements.
+    pub fn with_first_clause(&self, clause: &str) -> Option<String> {
+        let Alter { words, first, .. } = self.alter()?;
+        let name = words.get(first.checked_sub(1)?)?;
+        let (head, rest) = self.text.split_at_checked(name.end())?;
+        Some(format!("{head} {clause},{rest}"))
+    }
+
+    /// Removes from a CREATE TABLE or ALTER TABLE what MariaDB lacks and no row depends on: indexes over expressions,
+    /// and the word ENFORCED. `None`: there is nothing to remove.
+    pub fn without_mysql_8_parts(&self) -> Option<String> {
+        let words: Vec<Token<'_>> = tokens(self.text).collect();
+        let list = match self.alter() {
+            Some(Alter { first, .. }) => words.get(first..)?,
+            None if matches!(self.effects()[..], [StatementEffect::CreateTable(_)]) => {
+                let rest = words.get(words.iter().position(|word| word.is_symbol('('))? + 1..)?;
+                rest.get(..closing_bracket(rest))?
+            }
+            None => return None,
+        };
+        let parts = split_at_commas(list);
+        let mut kept = Vec::new();
+        for part in parts.iter().filter(|part| !is_expression_index(part)) {
+            let part = match part {
+                [rest @ .., not, last] if not.is_word("not") && last.is_word("enforced") => rest,
+                [rest @ .., close, last] if close.is_symbol(')') && last.is_word("enforced") => {
+                    part.get(..=rest.len())?
+                }
+                _ => part,
+            };
+            kept.push(part);
+        }
+        if kept == parts {
+            return None;
+        }
+        // The text between two parts may end a comment, so only the tokens of a removed part and one comma go.
+        let is_kept = |word: &Token<'_>| kept.iter().any(|part| part.contains(word));
+        let (mut text, mut from, mut needs_comma) = (String::new(), 0, false);
+        for (at, word) in list.iter().enumerate() {
+            let is_separator = word.is_symbol(',') && needs_comma && list.get(at + 1).is_some_and(is_kept);
+            needs_comma |= is_kept(word);
+            if !is_kept(word) && !is_separator {
+                text.push_str(self.text.get(from..word.start)?);
+                from = word.end();
+            }
+        }
+        Some(text + self.text.get(from..)?)
+    }
+
+    /// Changes the collations in the definitions of databases, tables and columns, but not in expressions.
+    ///
+    /// `collation` is called with each character set and its explicit collation, if any. It returns the collation to
+    /// write, or `None` to keep the text.
+    pub fn with_collations(&self, collation: impl Fn(&str, Option<&str>) -> Option<String>) -> String {
+        let words: Vec<Token<'_>> = tokens(self.text).collect();
+        let (mut out, mut from, mut depth) = (String::with_capacity(self.text.len()), 0, 0u32);
+        for (at, token) in words.iter().enumerate() {
+            match token.kind {
+                TokenKind::Symbol('(') => depth += 1,
+                TokenKind::Symbol(')') => depth = depth.saturating_sub(1),
+                _ => {}
+            }
+            // Deeper brackets belong to expressions.
+            if depth > 1 {
+                continue;
+            }
+            let names_charset = token.is_word("charset")
+                || token.is_word("set")
+                    && at > 0
+                    && words.get(at - 1).is_some_and(|t| t.is_word("character"));
+            let names_collation = token.is_word("collate");
+            if !names_charset && !names_collation || names_charset && has_collation(&words, at) {
+                continue;
+            }
+            let is_equals = words.get(at + 1).is_some_and(|token| token.is_symbol('='));
+            let name = words.get(at + 1 + usize::from(is_equals));
+            let Some(name) = name.filter(|token| token.kind == TokenKind::Word) else { continue };
+            let charset = name.text.split_once('_').map_or(name.text, |(charset, _)| charset);
+            let Some(new) = collation(charset, names_collation.then_some(name.text)) else { continue };
+            let keep = if names_collation { name.start } else { name.end() };
+            out.push_str(self.text.get(from..keep).unwrap_or_default());
+            out.push_str(&if names_collation { new } else { format!(" COLLATE {new}") });
+            from = name.end();
+        }
+        out + self.text.get(from..).unwrap_or_default()
+    }
+}
+
+fn is_expression_index(part: &[Token<'_>]) -> bool {
+    let mut parser = Parser { words: part, at: 0 };
+    parser.take_word("add");
+    let starts_expression = |pair: &[Token<'_>]| matches!(pair, [a, b] if (a.is_symbol('(') || a.is_symbol(',')) && b.is_symbol('('));
+    parser.take_any(&["index", "key", "unique"]) && part.windows(2).any(starts_expression)
+}
+
+/// Whether the definition containing `words[at]` has a COLLATE. Commas and enclosing brackets delimit a definition.
+fn has_collation(words: &[Token<'_>], at: usize) -> bool {
+    let names_one = |words: &mut dyn Iterator<Item = &Token<'_>>, open: char, close: char| {
+        let mut depth = 0u32;
+        for token in words {
+            match token.kind {
+                TokenKind::Symbol(',') if depth == 0 => return false,
+                TokenKind::Symbol(symbol) if symbol == open => depth += 1,
+                TokenKind::Symbol(symbol) if symbol == close && depth == 0 => return false,
+                TokenKind::Symbol(symbol) if symbol == close => depth -= 1,
+                _ if depth == 0 && token.is_word("collate") => return true,
+                _ => {}
+            }
+        }
+        false
+    };
+    let (before, after) = words.split_at(at);
+    names_one(&mut after.iter(), '(', ')') || names_one(&mut before.iter().rev(), ')', '(')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn indexes_over_expressions_and_enforced_are_removed() {
+        for (text, expected) in [
+            (
+                "CREATE TABLE t (a INT,INDEX e((a+1)),b INT,CHECK(a>0) ENFORCED)",
+                Some("CREATE TABLE t (a INT ,b INT,CHECK(a>0) )"),
+            ),
+            ("ALTER TABLE t ADD UNIQUE(a,(a+1)),ADD b INT", Some("ALTER TABLE t  ADD b INT")),
+            ("CREATE TABLE t (a INT AS ((1)),INDEX(a))", None),
+            ("DROP TABLE t", None),
+        ] {
+            assert_eq!(Statement::parse(text).without_mysql_8_parts().as_deref(), expected);
+        }
+    }
+
+    #[test]
+    fn partition_statements_are_split() {
+        let each = |text: &str| Statement::parse(text).partitions_one_by_one();
+        assert_eq!(
+            each("use `d`; ALTER TABLE `t` DROP PARTITION p0, `p``1`"),
+            ["ALTER TABLE `t` DROP PARTITION `p0`", "ALTER TABLE `t` DROP PARTITION `p``1`"]
+        );
+        assert_eq!(each("alter table d.t truncate partition p"), ["alter table d.t truncate partition `p`"]);
+        for text in [
+            "ALTER TABLE t DROP COLUMN partition",
+            "ALTER TABLE t ADD PARTITION (PARTITION p)",
+            "DROP TABLE t",
+            "ALTER TABLE t /*!50100 DROP PARTITION p, q */",
+        ] {
+            assert!(each(text).is_empty(), "{text}");
+        }
+    }
+
+    #[test]
+    fn primary_keys_are_read_with_their_columns() {
+        let statement =
+            Statement::parse("use `d`; ALTER TABLE t ADD COLUMN c INT, ADD PRIMARY KEY pk (`a`, b(10) DESC)");
+        let key = statement.added_primary_key().unwrap();
+        assert_eq!(key.table, (Some("d".to_owned()), "t".to_owned()));
+        assert_eq!(key.columns, ["a", "b"]);
+        assert_eq!(
+            statement.with_first_clause("DROP x").unwrap(),
+            "ALTER TABLE t DROP x, ADD COLUMN c INT, ADD PRIMARY KEY pk (`a`, b(10) DESC)"
+        );
+        assert_eq!(Statement::parse("ALTER TABLE t DROP PRIMARY KEY").added_primary_key(), None);
+        assert_eq!(Statement::parse("CREATE TABLE t (a INT PRIMARY KEY)").added_primary_key(), None);
+    }
+
+    #[test]
+    fn collations_are_replaced_and_added() {
+        let collation = |charset: &str, named: Option<&str>| match (charset, named) {
+            ("binary", _) => None,
+            (charset, None) => Some(format!("{charset}_bin")),
+            (charset, Some(_)) => Some(format!("{charset}_x")),
+        };
+        for (text, expected) in [
+            ("CREATE DATABASE d CHARSET=utf8mb4", "CREATE DATABASE d CHARSET=utf8mb4 COLLATE utf8mb4_bin"),
+            (
+                "CREATE TABLE t (a CHAR(3) CHARACTER SET utf8 NOT NULL, b TEXT COLLATE utf8mb4_general_ci, c TEXT CHARACTER SET latin1 NULL COLLATE latin1_bin) DEFAULT CHARSET = utf8mb4 COMMENT 'charset=x'",
+                "CREATE TABLE t (a CHAR(3) CHARACTER SET utf8 COLLATE utf8_bin NOT NULL, b TEXT COLLATE utf8mb4_x, c TEXT CHARACTER SET latin1 NULL COLLATE latin1_x) DEFAULT CHARSET = utf8mb4 COLLATE utf8mb4_bin COMMENT 'charset=x'",
+            ),
+            (
+                "CREATE TABLE t (a INT AS (CAST(b AS CHAR CHARACTER SET utf8mb4))) COLLATE=utf8mb4_bin CHARSET=utf8mb4",
+                "CREATE TABLE t (a INT AS (CAST(b AS CHAR CHARACTER SET utf8mb4))) COLLATE=utf8mb4_x CHARSET=utf8mb4",
+            ),
+            (
+                "CREATE DATABASE d /*!40100 DEFAULT CHARACTER SET utf8mb4 */",
+                "CREATE DATABASE d /*!40100 DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin */",
+            ),
+            (
+                "ALTER TABLE t MODIFY a CHAR(3) CHARACTER SET binary",
+                "ALTER TABLE t MODIFY a CHAR(3) CHARACTER SET binary",
+            ),
+        ] {
+            assert_eq!(Statement::parse(text).with_collations(collation), expected);
+        }
+    }
+}

@@ -1,0 +1,297 @@
+//! Derives table definitions from the texts of DDLs, for destinations that cannot run these texts.
+//!
+//! **Invariant:** a DDL whose effect on the rows is not certain is an error.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use binlog_types::{CommitTs, TableId};
+
+use super::parser::Parser;
+use super::text_table::TableEditor;
+use crate::ddl::{Name, Statement, StatementEffect, Subject};
+use crate::sql::{Token, tokens};
+use crate::{Database, Ddl, SchemaChange, Table, TableKind, TableRef};
+
+/// Derived tables, columns and indexes get ids above this one. TiDB's own ids are below it.
+const FIRST_ID: i64 = 1 << 48;
+
+/// The tables that the DDLs of binlog files or of a topic have created so far. Give it all DDLs from the start, in order.
+#[derive(Debug)]
+pub struct TextSchema {
+    /// An error says why the definition is not known.
+    tables: HashMap<Key, Result<Known, String>>,
+    last_id: i64,
+}
+
+/// The names of a database and a table, in lower case.
+type Key = (String, String);
+
+#[derive(Clone, Debug)]
+struct Known {
+    declared: Arc<Table>,
+    /// The definition for events. Only the index that identifies rows is unique. TiDB stops enforcing an index before
+    /// its DDL arrives, and the files do not tell when.
+    table: TableRef,
+}
+
+impl Default for TextSchema {
+    fn default() -> Self {
+        TextSchema { tables: HashMap::new(), last_id: FIRST_ID }
+    }
+}
+
+impl TextSchema {
+    /// Applies a DDL, and adds its schema changes if it has only its text.
+    ///
+    /// # Errors
+    /// Why the text does not tell what the DDL does. Other tables are still known afterwards.
+    pub fn complete_ddl(&mut self, ddl: &mut Ddl) -> Result<(), String> {
+        if !ddl.changes.is_empty() {
+            self.follow(&ddl.changes);
+            return Ok(());
+        }
+        ddl.changes = self.apply_text(&ddl.query, ddl.commit_ts)?;
+        Ok(())
+    }
+
+    /// Applies the text of the DDL at `commit_ts`, and returns its schema changes.
+    ///
+    /// # Errors
+    /// As [`TextSchema::complete_ddl`].
+    pub fn apply_text(&mut self, query: &str, commit_ts: CommitTs) -> Result<Vec<SchemaChange>, String> {
+        let statement = Statement::parse(query);
+        let effects = statement.effects();
+        if effects.iter().any(|effect| matches!(effect, StatementEffect::ChangePartitions(_))) {
+            return Err("no binlog tells which rows the partition has".to_owned());
+        }
+        let changes = self.apply(&statement, &effects);
+        if let (Err(why), Subject::Tables(names)) = (&changes, &statement.subject) {
+            let why = format!("of the DDL at commit_ts {commit_ts}: {why}");
+            self.tables.extend(names.iter().map(|name| (key(name), Err(why.clone()))));
+        }
+        changes
+    }
+
+    /// The current definition of a table, if it is known.
+    pub fn table(&self, database: &str, table: &str) -> Option<&TableRef> {
+        Some(&self.known(&(Some(database.to_owned()), table.to_owned())).ok()?.table)
+    }
+
+    /// Like [`TextSchema::table`].
+    ///
+    /// # Errors
+    /// Why the definition is not known.
+    pub fn definition(&self, database: &str, table: &str) -> Result<&TableRef, String> {
+        Ok(&self.known(&(Some(database.to_owned()), table.to_owned()))?.table)
+    }
+
+    /// Learns from a DDL of our drainer, because the Go version may continue the files.
+    fn follow(&mut self, changes: &[SchemaChange]) {
+        use SchemaChange::*;
+        let mut new_tables = Vec::new();
+        for change in changes {
+            match change {
+                CreateDatabase(_) | AlterDatabase { .. } => {}
+                DropDatabase { database, .. } => drop(self.remove_database(&database.name)),
+                DropTable(table) => drop(self.tables.remove(&key_of(table))),
+                CreateTable(table) | RecoverTable(table) | ExchangePartition { plain: table, .. } => {
+                    new_tables.push(table);
+                }
+                AlterTable { before, after }
+                | RenameTable { before, after }
+                | TruncateTable { before, after }
+                | DropPartitions { before, after } => {
+                    self.tables.remove(&key_of(before));
+                    new_tables.push(after);
+                }
+            }
+        }
+        let known = |table: &TableRef| Known { declared: table.table.clone(), table: table.clone() };
+        self.tables.extend(new_tables.into_iter().map(|table| (key_of(table), Ok(known(table)))));
+    }
+
+    fn apply(
+        &mut self,
+        statement: &Statement<'_>,
+        effects: &[StatementEffect],
+    ) -> Result<Vec<SchemaChange>, String> {
+        let words: Vec<Token<'_>> = tokens(statement.text).collect();
+        if words.iter().any(|word| word.is_symbol(';')) {
+            return Err("it has several statements".to_owned());
+        }
+        let database = |name: &str| Arc::new(Database { name: name.to_owned(), ..Database::default() });
+        Ok(match effects.first() {
+            Some(StatementEffect::CreateDatabase(name)) => vec![SchemaChange::CreateDatabase(database(name))],
+            Some(StatementEffect::DropDatabase(name)) => {
+                vec![SchemaChange::DropDatabase {
+                    database: database(name),
+                    tables: self.remove_database(name),
+                }]
+            }
+            Some(StatementEffect::CreateViewOrSequence(name)) => {
+                let kind = if words[1].is_word("sequence") { TableKind::Sequence } else { TableKind::View };
+                vec![SchemaChange::CreateTable(self.create(name, Table { kind, ..Table::default() }))]
+            }
+            Some(StatementEffect::Drop(_)) => effects.iter().filter_map(|effect| self.drop(effect)).collect(),
+            Some(StatementEffect::Truncate(name)) => {
+                let Known { declared, table: before } = self.known(name)?.clone();
+                let after = self.create(&name_of(&before), (*declared).clone());
+                vec![SchemaChange::TruncateTable { before, after }]
+            }
+            Some(StatementEffect::Rename { .. }) => self.rename(statement)?,
+            Some(
+                StatementEffect::Recover(_)
+                | StatementEffect::RecoverDatabase(_)
+                | StatementEffect::FlashbackCluster,
+            ) => {
+                return Err("it brings back rows that are in no binlog".to_owned());
+            }
+            _ => self.edit(statement, &mut Parser { words: &words, at: 0 })?.into_iter().collect(),
+        })
+    }
+
+    /// CREATE TABLE, ALTER TABLE, CREATE INDEX and DROP INDEX.
+    fn edit(
+        &mut self,
+        statement: &Statement<'_>,
+        parser: &mut Parser<'_>,
+    ) -> Result<Option<SchemaChange>, String> {
+        let (creates, alters) = (parser.take_word("create"), parser.take_word("alter"));
+        if !creates && !alters && !parser.take_word("drop") {
+            return Err(parser.unknown());
+        }
+        let unique = parser.take_word("unique");
+        let (Some(object @ ("table" | "index")), Subject::Tables(names)) =
+            (parser.take_object_kind(), &statement.subject)
+        else {
+            // A database, a sequence, a placement policy or a resource group.
+            return Ok(None);
+        };
+        parser.skip_if_exists();
+        let (Some(name), Some((written_database, written_name))) = (names.first(), parser.table()) else {
+            return Err(parser.unknown());
+        };
+        if creates && object == "table" {
+            let table = if parser.take_word("like") {
+                let like = parser.table().ok_or_else(|| parser.unknown())?;
+                (*self.find(like, statement, written_database.is_some())?.declared).clone()
+            } else {
+                let mut editor = self.editor(Table::default(), statement);
+                editor.create(parser)?;
+                editor.finish()?
+            };
+            return Ok(Some(SchemaChange::CreateTable(self.create(name, table))));
+        }
+        let Known { declared, table: before } = self.known(name)?.clone();
+        let mut editor = self.editor((*declared).clone(), statement);
+        match (creates, alters) {
+            (true, _) => editor.add_index(parser, Some(written_name), false, unique)?,
+            (_, true) => editor.alter(parser)?,
+            _ => editor.drop_index(&written_name)?,
+        }
+        let table = editor.finish()?;
+        let after = self.put(&name_of(&before), table);
+        Ok(Some(SchemaChange::AlterTable { before, after }))
+    }
+
+    fn editor<'a>(&'a mut self, table: Table, statement: &Statement<'a>) -> TableEditor<'a> {
+        TableEditor { table, sql: statement.text, last_id: &mut self.last_id }
+    }
+
+    fn drop(&mut self, effect: &StatementEffect) -> Option<SchemaChange> {
+        let StatementEffect::Drop(name) = effect else { return None };
+        // The destination may have the table from elsewhere.
+        if self.known(name).is_err() {
+            self.create(name, Table::default());
+        }
+        Some(SchemaChange::DropTable(self.tables.remove(&key(name))?.ok()?.table))
+    }
+
+    fn rename(&mut self, statement: &Statement<'_>) -> Result<Vec<SchemaChange>, String> {
+        let as_written = Statement { database: None, ..statement.clone() }.effects();
+        let names_database = |effect: &_| matches!(effect, StatementEffect::Rename { to: (Some(_), _), .. });
+        let moves = as_written.iter().any(names_database);
+        let mut renames: Vec<(TableRef, TableRef)> = Vec::new();
+        for effect in as_written {
+            let StatementEffect::Rename { from, to: (database, name) } = effect else {
+                return Err("it renames a table, and also changes it".to_owned());
+            };
+            let Known { declared, table: before } = self.find(from, statement, moves)?.clone();
+            self.tables.remove(&key_of(&before));
+            let after =
+                self.put(&(database.or_else(|| statement.database.clone()), name), (*declared).clone());
+            // A table that is renamed twice has one change.
+            match renames.iter_mut().find(|(first, _)| first.table.id == after.table.id) {
+                Some((_, last)) => *last = after,
+                None => renames.push((before, after)),
+            }
+        }
+        Ok(renames.into_iter().map(|(before, after)| SchemaChange::RenameTable { before, after }).collect())
+    }
+
+    /// Finds the old table of a RENAME or LIKE. The USE in the files names the database of the new table. If the user
+    /// has written that one (`moves`), the session's database may have been another.
+    fn find(
+        &self,
+        (database, table): Name,
+        statement: &Statement<'_>,
+        moves: bool,
+    ) -> Result<&Known, String> {
+        if database.is_some() || !moves {
+            return self.known(&(database.or_else(|| statement.database.clone()), table));
+        }
+        let mut candidates = self.tables.keys().filter(|(_, name)| *name == table.to_lowercase());
+        match (candidates.next(), candidates.next()) {
+            (Some((database, _)), None) => self.known(&(Some(database.clone()), table)),
+            _ => Err(format!("it does not name the database of {table}")),
+        }
+    }
+
+    fn known(&self, name: &Name) -> Result<&Known, String> {
+        let (database, table) = (name.0.as_deref().unwrap_or_default(), &name.1);
+        match self.tables.get(&key(name)) {
+            Some(Ok(known)) => Ok(known),
+            Some(Err(why)) => {
+                Err(format!("the definition of {database}.{table} is not known, because {why}"))
+            }
+            None => Err(format!("the binlogs do not have the CREATE TABLE of {database}.{table}")),
+        }
+    }
+
+    /// Like [`Self::put`], with a new id.
+    fn create(&mut self, name: &Name, table: Table) -> TableRef {
+        self.last_id += 1;
+        self.put(name, Table { id: TableId(self.last_id), ..table })
+    }
+
+    fn put(&mut self, name: &Name, table: Table) -> TableRef {
+        let mut table = Table { name: name.1.clone(), ..table };
+        let declared = Arc::new(table.clone());
+        let key_columns = table.key_columns().unwrap_or_default();
+        for index in &mut table.indexes {
+            index.unique &= index.primary || index.columns.iter().map(|part| &part.offset).eq(&key_columns);
+        }
+        let table = TableRef { schema: name.0.as_deref().unwrap_or_default().into(), table: Arc::new(table) };
+        self.tables.insert(key(name), Ok(Known { declared, table: table.clone() }));
+        table
+    }
+
+    fn remove_database(&mut self, name: &str) -> Vec<TableRef> {
+        let name = name.to_lowercase();
+        let removed = self.tables.extract_if(|(database, _), _| *database == name);
+        removed.filter_map(|(_, known)| Some(known.ok()?.table)).collect()
+    }
+}
+
+fn key((database, table): &Name) -> Key {
+    (database.as_deref().unwrap_or_default().to_lowercase(), table.to_lowercase())
+}
+
+fn key_of(table: &TableRef) -> Key {
+    key(&name_of(table))
+}
+
+fn name_of(table: &TableRef) -> Name {
+    (Some(table.schema.to_string()), table.table.name.clone())
+}

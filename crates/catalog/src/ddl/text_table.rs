@@ -1,0 +1,302 @@
+//! Applies the clauses of a CREATE TABLE or ALTER TABLE to a table's definition.
+
+use super::parser::{Parser, split_at_commas};
+use crate::ddl::text_column::{ColumnDefinition, parse_column, parse_default};
+use crate::sql::Token;
+use crate::{Column, Index, IndexColumn, Table, flag, tp};
+
+/// The first words of clauses that change neither columns, keys nor rows.
+const WITHOUT_EFFECT: &str = "algorithm attributes auto_id_cache auto_increment auto_random_base cache character charset \
+    collate comment compression convert default disable enable engine force key_block_size lock nocache partition \
+    placement pre_split_regions remove row_format shard_row_id_bits stats_options ttl ttl_enable ttl_job_interval";
+
+/// Changes a table by one statement.
+pub(crate) struct TableEditor<'a> {
+    pub(crate) table: Table,
+    /// The statement.
+    pub(crate) sql: &'a str,
+    /// The last id that a column or an index has got.
+    pub(crate) last_id: &'a mut i64,
+}
+
+impl TableEditor<'_> {
+    /// Applies what follows the name in a CREATE TABLE.
+    pub(crate) fn create(&mut self, parser: &mut Parser<'_>) -> Result<(), String> {
+        let elements = parser.take_brackets().ok_or_else(|| parser.unknown())?;
+        while !parser.rest().is_empty() {
+            match parser.take_charset() {
+                Some(charset) => self.table.charset = charset,
+                None => parser.at += 1,
+            }
+        }
+        self.add_list(elements)
+    }
+
+    /// Applies what follows the name in an ALTER TABLE.
+    pub(crate) fn alter(&mut self, parser: &mut Parser<'_>) -> Result<(), String> {
+        // The commas in these statements do not separate clauses.
+        if parser.take_any(&["reorganize", "coalesce", "set"]) {
+            return Ok(());
+        }
+        let old_ids = *self.last_id;
+        for words in split_at_commas(parser.rest()) {
+            self.clause(&mut Parser { words, at: 0 })?;
+        }
+        self.table.columns.iter_mut().filter(|column| column.id > old_ids).try_for_each(set_value_of_old_rows)
+    }
+
+    /// Checks the indexes, and numbers the columns.
+    pub(crate) fn finish(mut self) -> Result<Table, String> {
+        let Table { columns, indexes, .. } = &mut self.table;
+        columns.iter_mut().enumerate().for_each(|(offset, column)| column.offset = offset);
+        for index in indexes {
+            for part in &mut index.columns {
+                part.offset = position(columns, &part.name)?;
+                columns[part.offset].ty.flag |= if index.primary { flag::NOT_NULL } else { 0 };
+            }
+        }
+        Ok(self.table)
+    }
+
+    fn clause(&mut self, parser: &mut Parser<'_>) -> Result<(), String> {
+        if parser.take_word("add") {
+            if parser.take_any(&["partition", "stats_extended"]) {
+                return Ok(());
+            }
+            parser.take_word("column");
+            parser.skip_if_exists();
+            match parser.take_brackets() {
+                Some(list) => self.add_list(list),
+                None => self.add(parser),
+            }
+        } else if parser.take_word("drop") {
+            self.drop(parser)
+        } else if parser.take_word("modify") {
+            self.change_column(parser, false)
+        } else if parser.take_word("change") {
+            self.change_column(parser, true)
+        } else if parser.take_word("rename") {
+            self.rename(parser)
+        } else if parser.take_word("alter") {
+            self.change_default(parser)
+        } else if WITHOUT_EFFECT.split(' ').any(|word| parser.take_word(word)) {
+            Ok(())
+        } else {
+            Err(parser.unknown())
+        }
+    }
+
+    fn add_list(&mut self, list: &[Token<'_>]) -> Result<(), String> {
+        split_at_commas(list).into_iter().try_for_each(|words| self.add(&mut Parser { words, at: 0 }))
+    }
+
+    /// Adds a column, an index or a constraint.
+    fn add(&mut self, parser: &mut Parser<'_>) -> Result<(), String> {
+        let is_kind =
+            |word: &Token<'_>| ["primary", "unique", "foreign", "check"].iter().any(|w| word.is_word(w));
+        let has_name = parser.take_word("constraint") && !parser.rest().first().is_some_and(is_kind);
+        let constraint = if has_name { parser.take_name() } else { None };
+        if parser.take_any(&["foreign", "check"]) {
+            return Ok(());
+        }
+        let (primary, unique) = (parser.take_word("primary"), parser.take_word("unique"));
+        let is_index = parser.take_word("fulltext") || primary || unique;
+        if parser.take_any(&["key", "index"]) || is_index {
+            parser.skip_if_exists();
+            let has_name = !parser.rest().first().is_some_and(|word| word.is_word("using"));
+            let name = if has_name { parser.take_name() } else { None };
+            return self.add_index(parser, name.or(constraint), primary, unique);
+        }
+        let mut definition = parse_column(parser, self.sql, &self.table.charset)?;
+        if self.table.column(&definition.column.name).is_some() {
+            return Err(format!("the table has a column {} already", definition.column.name));
+        }
+        definition.column.id = self.next_id();
+        self.place(definition, self.table.columns.len())
+    }
+
+    /// Adds the index over the columns in the next brackets.
+    pub(crate) fn add_index(
+        &mut self,
+        parser: &mut Parser<'_>,
+        name: Option<String>,
+        primary: bool,
+        unique: bool,
+    ) -> Result<(), String> {
+        parser.at += parser.rest().iter().take_while(|word| !word.is_symbol('(')).count();
+        let parts = split_at_commas(parser.take_brackets().ok_or_else(|| parser.unknown())?);
+        let column = |part: &&[Token<'_>]| {
+            let prefix = part.get(2).and_then(|word| word.text.parse().ok());
+            Some(IndexColumn { name: part.first()?.name()?, offset: 0, prefix })
+        };
+        // An index over an expression gets no columns.
+        self.push_index(
+            name,
+            parts.iter().map(column).collect::<Option<_>>().unwrap_or_default(),
+            primary,
+            unique,
+        );
+        Ok(())
+    }
+
+    fn push_index(&mut self, name: Option<String>, columns: Vec<IndexColumn>, primary: bool, unique: bool) {
+        let first = columns.first().map_or("expression_index", |column| &column.name);
+        let is_free = |name: &String| !self.table.indexes.iter().any(|i| i.name.eq_ignore_ascii_case(name));
+        let mut names = [first.to_owned()].into_iter().chain((2..).map(|number| format!("{first}_{number}")));
+        let name = if primary {
+            "PRIMARY".to_owned()
+        } else {
+            name.or_else(|| names.find(is_free)).unwrap_or_default()
+        };
+        let (id, unique, comment) = (self.next_id(), primary || unique && !columns.is_empty(), String::new());
+        self.table.indexes.push(Index {
+            id,
+            name,
+            columns,
+            unique,
+            primary,
+            public: true,
+            invisible: false,
+            comment,
+        });
+    }
+
+    /// Inserts a column where its definition says, or else at `offset`.
+    fn place(&mut self, definition: ColumnDefinition, offset: usize) -> Result<(), String> {
+        let ColumnDefinition { column, is_primary, is_unique, is_first, after } = definition;
+        let offset = match after {
+            Some(name) => position(&self.table.columns, &name)? + 1,
+            None if is_first => 0,
+            None => offset,
+        };
+        if is_primary || is_unique {
+            let part = IndexColumn { name: column.name.clone(), offset, prefix: None };
+            self.push_index(None, vec![part], is_primary, is_unique);
+        }
+        self.table.columns.insert(offset, column);
+        Ok(())
+    }
+
+    fn drop(&mut self, parser: &mut Parser<'_>) -> Result<(), String> {
+        if parser.take_any(&["foreign", "check", "constraint", "stats_extended"]) {
+            return Ok(());
+        }
+        if parser.take_word("primary") {
+            return self.drop_index("PRIMARY");
+        }
+        let is_index = parser.take_any(&["index", "key"]);
+        parser.take_word("column");
+        parser.skip_if_exists();
+        let name = parser.take_name().ok_or_else(|| parser.unknown())?;
+        if is_index {
+            return self.drop_index(&name);
+        }
+        let offset = position(&self.table.columns, &name)?;
+        self.table.columns.remove(offset);
+        // TiDB drops only columns whose indexes have no other columns.
+        self.table.indexes.retain(|index| !index.columns.iter().any(|c| c.name.eq_ignore_ascii_case(&name)));
+        Ok(())
+    }
+
+    pub(crate) fn drop_index(&mut self, name: &str) -> Result<(), String> {
+        if let Some(at) = self.index_position(name)? {
+            self.table.indexes.remove(at);
+        }
+        Ok(())
+    }
+
+    /// TiDB also makes indexes that no text names, for foreign keys. But an unknown name must not hide a unique index.
+    fn index_position(&self, name: &str) -> Result<Option<usize>, String> {
+        let indexes = &self.table.indexes;
+        match indexes.iter().position(|index| index.name.eq_ignore_ascii_case(name)) {
+            None if indexes.iter().any(|index| index.unique && !index.primary) => {
+                Err(format!("the table has no index {name}"))
+            }
+            found => Ok(found),
+        }
+    }
+
+    /// MODIFY COLUMN, or with `has_old_name` CHANGE COLUMN.
+    fn change_column(&mut self, parser: &mut Parser<'_>, has_old_name: bool) -> Result<(), String> {
+        parser.take_word("column");
+        parser.skip_if_exists();
+        let old_name = if has_old_name { parser.take_name() } else { None };
+        let mut definition = parse_column(parser, self.sql, &self.table.charset)?;
+        let new = &mut definition.column;
+        let offset = self.rename_column(old_name.as_ref().unwrap_or(&new.name), &new.name)?;
+        let old = self.table.columns.remove(offset);
+        let (was_timestamp, is_timestamp) = (old.ty.tp == tp::TIMESTAMP, new.ty.tp == tp::TIMESTAMP);
+        if was_timestamp != is_timestamp {
+            return Err(format!("the new values of {} depend on the time zone of the session", new.name));
+        }
+        if is_timestamp && new.ty.is_not_null() && !old.ty.is_not_null() {
+            return Err(format!("the NULLs of {} become the time at which the DDL ran", new.name));
+        }
+        new.id = old.id;
+        self.place(definition, offset)
+    }
+
+    fn rename(&mut self, parser: &mut Parser<'_>) -> Result<(), String> {
+        let is_column = parser.take_word("column");
+        if !is_column && !parser.take_any(&["index", "key"]) {
+            return Err(parser.unknown());
+        }
+        let (Some(old), true, Some(new)) = (parser.take_name(), parser.take_word("to"), parser.take_name())
+        else {
+            return Err(parser.unknown());
+        };
+        if is_column {
+            self.rename_column(&old, &new)?;
+        } else if let Some(at) = self.index_position(&old)? {
+            self.table.indexes[at].name = new;
+        }
+        Ok(())
+    }
+
+    /// Returns the column's offset.
+    fn rename_column(&mut self, old: &str, new: &str) -> Result<usize, String> {
+        let offset = position(&self.table.columns, old)?;
+        new.clone_into(&mut self.table.columns[offset].name);
+        let parts = self.table.indexes.iter_mut().flat_map(|index| &mut index.columns);
+        parts
+            .filter(|part| part.name.eq_ignore_ascii_case(old))
+            .for_each(|part| new.clone_into(&mut part.name));
+        Ok(offset)
+    }
+
+    fn change_default(&mut self, parser: &mut Parser<'_>) -> Result<(), String> {
+        if parser.take_any(&["index", "check", "constraint"]) {
+            return Ok(());
+        }
+        parser.take_word("column");
+        let offset = position(&self.table.columns, &parser.take_name().ok_or_else(|| parser.unknown())?)?;
+        let column = &mut self.table.columns[offset];
+        column.default = None;
+        if parser.take_word("set") && parser.take_word("default") {
+            parse_default(parser, self.sql, column).ok_or_else(|| parser.unknown())?;
+        }
+        Ok(())
+    }
+
+    fn next_id(&mut self) -> i64 {
+        *self.last_id += 1;
+        *self.last_id
+    }
+}
+
+/// Existing rows get the default of an added column.
+fn set_value_of_old_rows(column: &mut Column) -> Result<(), String> {
+    column.origin_default.clone_from(&column.default);
+    match column.origin_value() {
+        Ok(Some(_)) if !column.default_is_expr => Ok(()),
+        _ => Err(format!(
+            "the text does not tell exactly which value the existing rows get in {}",
+            column.name
+        )),
+    }
+}
+
+fn position(columns: &[Column], name: &str) -> Result<usize, String> {
+    let found = columns.iter().position(|column| column.name.eq_ignore_ascii_case(name));
+    found.ok_or_else(|| format!("the table has no column {name}"))
+}

@@ -1,0 +1,197 @@
+//! How the files of a dump write backslashes and NULL. Dumpling has options for both, and does not record them.
+//!
+//! Its default form never has a raw line end or a doubled quote in a string, and has only a few escapes. In CSV it quotes
+//! everything except numbers and NULL. See `escapeSQL` and `escapeCSV` in
+//! <https://github.com/pingcap/tidb/blob/v6.5.0/dumpling/export/sql_type.go>.
+
+use std::collections::BTreeSet;
+use std::io::{self, BufRead, Read as _};
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use crate::backup::byte_source;
+use crate::backup::error::Error;
+use crate::backup::files::DataFile;
+
+/// TiDB's largest row has 120 MiB, and takes twice that in hexadecimal digits.
+const DEFAULT_MAX_ROW_BYTES: usize = 256 << 20;
+const DEFAULT_NULL: &[u8] = b"\\N";
+/// A longer value without quotes is no word for NULL.
+const MAX_NULL_BYTES: usize = 64;
+
+/// The form of a dump's values.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DumpForm {
+    /// Whether a backslash begins an escape. `None`: not known, which counts as Dumpling's default.
+    pub has_escapes: Option<bool>,
+    /// What stands for NULL in CSV. `None`: not known, which counts as `\N`.
+    pub null: Option<Vec<u8>>,
+    /// A longer row is an error.
+    pub max_row_bytes: usize,
+}
+
+impl Default for DumpForm {
+    fn default() -> Self {
+        DumpForm { has_escapes: None, null: None, max_row_bytes: DEFAULT_MAX_ROW_BYTES }
+    }
+}
+
+/// What the files have shown so far.
+#[derive(Debug, Default)]
+struct Signs {
+    has_escapes: Option<bool>,
+    /// The first few values of CSV files that have no quotes and are no numbers.
+    words: BTreeSet<Vec<u8>>,
+    has_quotes: bool,
+}
+
+impl DumpForm {
+    /// Finds what is not known yet, and reads the files as far as that takes. Adds the bytes that it reads to `bytes_read`.
+    ///
+    /// # Errors
+    /// If a file cannot be read, or if the files do not tell how they write NULL.
+    pub fn complete<'a>(
+        mut self,
+        files: impl IntoIterator<Item = &'a DataFile>,
+        bytes_read: &Arc<AtomicU64>,
+    ) -> Result<Self, Error> {
+        let (mut signs, mut last_csv) = (Signs { has_escapes: self.has_escapes, ..Signs::default() }, None);
+        for file in files {
+            let needs_null = file.is_csv && self.null.is_none();
+            if !signs.are_complete(needs_null) {
+                let mut bytes = byte_source::open(&file.location, None, Arc::clone(bytes_read))?;
+                signs
+                    .read(&mut bytes, file.is_csv, needs_null, self.max_row_bytes)
+                    .map_err(Error::reading(&file.location))?;
+                last_csv = needs_null.then_some(file).or(last_csv);
+            }
+        }
+        if let Some(file) = last_csv {
+            let why = "its values have no quotes, so it does not show what stands for NULL. Give Dumpling's --csv-null-value as -backup-null";
+            self.null = Some(signs.null().ok_or_else(|| Error::invalid(&file.location, why))?);
+        }
+        Ok(DumpForm { has_escapes: signs.has_escapes, ..self })
+    }
+
+    pub(crate) fn escapes(&self) -> bool {
+        self.has_escapes.unwrap_or(true)
+    }
+
+    pub(crate) fn null_word(&self) -> &[u8] {
+        self.null.as_deref().unwrap_or(DEFAULT_NULL)
+    }
+}
+
+pub(crate) fn too_long(limit: usize) -> io::Error {
+    io::Error::new(
+        io::ErrorKind::InvalidData,
+        format!("a row or statement has more than {limit} bytes; -backup-max-row sets the limit for rows"),
+    )
+}
+
+impl Signs {
+    fn are_complete(&self, needs_null: bool) -> bool {
+        self.has_escapes.is_some() && (!needs_null || self.words.contains(DEFAULT_NULL))
+    }
+
+    /// The word for NULL. `None`: the files are ambiguous.
+    fn null(&self) -> Option<Vec<u8>> {
+        let may_be_null = |word: &Vec<u8>| word.is_empty() || word.eq_ignore_ascii_case(b"null");
+        match self.words.first() {
+            _ if self.words.contains(DEFAULT_NULL) => Some(DEFAULT_NULL.to_vec()),
+            Some(word) if self.words.len() == 1 && (self.has_quotes || may_be_null(word)) => {
+                Some(word.clone())
+            }
+            _ => (!self.words.iter().any(may_be_null)).then(|| DEFAULT_NULL.to_vec()),
+        }
+    }
+
+    fn read(
+        &mut self,
+        file: &mut impl BufRead,
+        is_csv: bool,
+        needs_null: bool,
+        limit: usize,
+    ) -> io::Result<()> {
+        let mut bytes = file.bytes().peekable();
+        let (mut word, mut was_quoted) = (Vec::new(), false);
+        while !self.are_complete(needs_null)
+            && let Some(byte) = bytes.next().transpose()?
+        {
+            match byte {
+                b'"' if is_csv => {
+                    (self.has_quotes, was_quoted) =
+                        (self.read_string(&mut bytes, byte, true, limit).map(|()| true)?, true)
+                }
+                b',' | b'\n' if is_csv => {
+                    let is_number = str::from_utf8(&word).is_ok_and(|text| text.parse::<f64>().is_ok());
+                    let is_kept = self.words.len() < 2
+                        || word.is_empty()
+                        || word == DEFAULT_NULL
+                        || word.eq_ignore_ascii_case(b"null");
+                    if !was_quoted && !is_number && is_kept {
+                        self.words.insert(word.clone());
+                    }
+                    word.clear();
+                    was_quoted = false;
+                }
+                b'\r' => {}
+                _ if is_csv => word.extend((word.len() < MAX_NULL_BYTES).then_some(byte)),
+                b'\'' | b'"' => self.read_string(&mut bytes, byte, false, limit)?,
+                b'`' => skip_through(&mut bytes, b"`")?,
+                b'/' if take(&mut bytes, b'*') => skip_through(&mut bytes, b"*/")?,
+                b'-' if take(&mut bytes, b'-') => skip_through(&mut bytes, b"\n")?,
+                b'#' => skip_through(&mut bytes, b"\n")?,
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads a string after its opening quote.
+    fn read_string(
+        &mut self,
+        bytes: &mut Bytes<impl Iterator<Item = io::Result<u8>>>,
+        quote: u8,
+        is_csv: bool,
+        limit: usize,
+    ) -> io::Result<()> {
+        let escapes: &[u8] = if is_csv { b"0rn\\\"" } else { b"0rn\\'\"Z" };
+        for _ in 0..limit {
+            let Some(byte) = bytes.next().transpose()? else { return Ok(()) };
+            let sign = match byte {
+                b'\\' if self.has_escapes != Some(false) => match bytes.next().transpose()? {
+                    Some(escaped) if !escapes.contains(&escaped) => Some(false),
+                    // Without escapes, this quote would end the value, or be doubled.
+                    Some(escaped) if escaped == quote => {
+                        let next = bytes.peek().and_then(|next| next.as_ref().ok());
+                        next.filter(|next| !b",)\r\n".contains(next) && **next != quote).map(|_| true)
+                    }
+                    _ => None,
+                },
+                b'\n' | b'\r' | 0 => Some(false),
+                _ if byte != quote => None,
+                _ if take(bytes, quote) => Some(false),
+                _ => return Ok(()),
+            };
+            self.has_escapes = self.has_escapes.or(sign);
+        }
+        Err(too_long(limit))
+    }
+}
+
+type Bytes<I> = std::iter::Peekable<I>;
+
+fn take(bytes: &mut Bytes<impl Iterator<Item = io::Result<u8>>>, wanted: u8) -> bool {
+    bytes.next_if(|byte| byte.as_ref().is_ok_and(|byte| *byte == wanted)).is_some()
+}
+
+/// Skips the bytes up to and with `end`, which has one or two.
+fn skip_through(bytes: &mut Bytes<impl Iterator<Item = io::Result<u8>>>, end: &[u8]) -> io::Result<()> {
+    while let Some(byte) = bytes.next().transpose()? {
+        if end.first() == Some(&byte) && end.get(1).is_none_or(|second| take(bytes, *second)) {
+            break;
+        }
+    }
+    Ok(())
+}

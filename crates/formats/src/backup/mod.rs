@@ -1,0 +1,31 @@
+//! Reads full backups: those of Dumpling, mydumper and `reparo backup`, and the metadata of BR. Writes nothing.
+//! A backup can be in a bucket: each path may be a URL.
+//!
+//! - [`Backup`]: the position of a backup, and how to load it. Start here.
+//! - [`BackupFiles`]: the databases and tables of a directory, with their files.
+//! - [`BatchReader`]: reads the rows of a file as SQL, in batches. It never has more than one batch in memory.
+
+mod backup;
+mod batch;
+mod br;
+mod byte_source;
+mod checksums;
+mod csv_rows;
+mod error;
+mod file_name;
+mod files;
+mod form;
+#[cfg(test)]
+mod fuzz;
+mod literal;
+mod position;
+mod schema_file;
+mod sql_rows;
+mod zstd;
+
+pub use backup::{Backup, BackupKind, TableName};
+pub use batch::{Batch, BatchReader};
+pub use error::Error;
+pub use files::{BackupDatabase, BackupFiles, BackupTable, DataFile, OtherObject};
+pub use form::DumpForm;
+pub use position::find_backups;

@@ -1,0 +1,188 @@
+//! Writes events to binlog files in a bucket.
+//!
+//! A [`Writer`] fills a local file. When the file is large or old enough, it is closed and uploaded, and never changes
+//! again. A file is closed only between two commit_ts, so the last object alone tells where to continue after a crash.
+
+use std::fs;
+use std::time::Duration;
+
+use binlog_bucket::{Bucket, BucketUrl};
+use binlog_catalog::Event;
+use binlog_types::{ClockHandle, CommitTs};
+
+use crate::files::uploader::{OldObjects, Uploader};
+use crate::files::{Error, Writer, WriterOptions, spool};
+
+/// With this many closed files on the disk, the caller should append no more.
+const MAX_WAITING_FILES: usize = 4;
+/// How long a writer that stops waits for the last uploads.
+const LAST_UPLOADS_TIMEOUT: Duration = Duration::from_secs(12);
+/// How long it then waits for the release of its lock.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Where and when a [`BucketWriter`] uploads.
+#[derive(Clone, Debug)]
+pub struct UploadOptions {
+    /// The bucket and the prefix.
+    pub url: BucketUrl,
+    /// Names the writer in the lock of the prefix. It must be the same after a restart.
+    pub owner: String,
+    /// A file is uploaded when it has this size. A transaction is never divided between files.
+    pub object_bytes: u64,
+    /// A file is uploaded when its first record was written this long ago.
+    pub object_age: Duration,
+}
+
+/// The only writer of a prefix. After an error, open a new one.
+#[derive(Debug)]
+pub struct BucketWriter {
+    writer: Writer,
+    uploader: Uploader,
+    options: UploadOptions,
+    clock: ClockHandle,
+    /// `None`: the current file is empty.
+    first_record: Option<FirstRecord>,
+    /// The commit_ts of the last event.
+    last: CommitTs,
+    /// How many files this writer has closed.
+    closed: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct FirstRecord {
+    commit_ts: CommitTs,
+    /// By the monotonic clock.
+    written_at: Duration,
+}
+
+impl BucketWriter {
+    /// Locks the prefix, and continues after its last object. The directory of `spool` is for this writer alone. Its
+    /// `max_file_bytes` is not used.
+    ///
+    /// # Errors
+    /// When another writer has the lock, or the bucket or the directory cannot be read or written.
+    pub fn open(spool: WriterOptions, options: UploadOptions) -> Result<Self, Error> {
+        let bucket = Bucket::open(&options.url)?;
+        let lock = bucket.lock(&options.owner)?;
+        let (copies, clock) = (spool::prepare(&spool.dir, &bucket)?, spool.clock.clone());
+        let sizes =
+            || copies.iter().map(|path| fs::metadata(path).map(|file| file.len()).ok()).collect::<Vec<_>>();
+        let sizes_before = sizes();
+        // Objects are complete, so the writer needs no checkpoint to tell what a crash has damaged.
+        let mut writer = Writer::open(WriterOptions { max_file_bytes: u64::MAX, ..spool }, None)?;
+        if let (Some(last), true) = (copies.last(), sizes() != sizes_before) {
+            let name = last.file_name().unwrap_or_default().to_string_lossy();
+            return Err(Error::IncompleteObject { url: options.url.join(&name).without_options() });
+        }
+        if copies.iter().any(|path| path == writer.path()) {
+            writer.next_file()?;
+        }
+        for path in &copies {
+            fs::remove_file(path).map_err(Error::writing(path))?;
+        }
+        let (uploader, last) = (Uploader::start(bucket, lock), CommitTs::ZERO);
+        Ok(BucketWriter { writer, uploader, options, clock, first_record: None, last, closed: 0 })
+    }
+
+    /// The commit_ts of the last record that the bucket had when it was opened.
+    pub fn last_existing(&self) -> Option<CommitTs> {
+        self.writer.last_existing()
+    }
+
+    /// Whether the caller should append more now. It should not while the uploads are far behind.
+    pub fn has_room(&self) -> bool {
+        self.uploader.waiting() < MAX_WAITING_FILES
+    }
+
+    /// As [`Writer::append`].
+    ///
+    /// # Errors
+    /// When the local file cannot be written.
+    pub fn append(&mut self, event: &Event) -> Result<(), Error> {
+        let commit_ts = event.commit_ts();
+        if commit_ts > self.last && self.is_due() {
+            self.close_file()?;
+        }
+        self.last = commit_ts;
+        self.writer.append(event)?;
+        if self.first_record.is_none() && self.writer.file_bytes() > 0 {
+            self.first_record = Some(FirstRecord { commit_ts, written_at: self.clock.monotonic() });
+        }
+        Ok(())
+    }
+
+    /// Says that no further event has a commit_ts at or below `complete_through`. Returns a number: these events are in
+    /// the bucket as soon as [`BucketWriter::uploaded`] reaches it. Call this regularly, because it closes an old file.
+    ///
+    /// # Errors
+    /// When the local file cannot be written, or an upload has failed for good.
+    pub fn complete(&mut self, complete_through: CommitTs) -> Result<u64, Error> {
+        self.uploader.check()?;
+        if self.last <= complete_through && self.is_due() {
+            self.close_file()?;
+        }
+        let needs_current_file = self.first_record.is_some_and(|first| first.commit_ts <= complete_through);
+        Ok(self.closed + u64::from(needs_current_file))
+    }
+
+    /// How many files this writer has uploaded.
+    pub fn uploaded(&self) -> u64 {
+        self.closed - self.uploader.waiting() as u64
+    }
+
+    /// Uploads the events up to `complete_through` now, unless the current file also has later ones. Waits some seconds
+    /// for the uploads, but not for the end of an outage.
+    ///
+    /// # Errors
+    /// When the local file cannot be written.
+    pub fn flush(&mut self, complete_through: CommitTs) -> Result<(), Error> {
+        if self.last <= complete_through {
+            self.close_file()?;
+        }
+        self.uploader.wait_for_uploads(LAST_UPLOADS_TIMEOUT);
+        Ok(())
+    }
+
+    /// Starts to delete the oldest objects, as long as they are at least `retention` old. Keeps the newest one, and
+    /// those from the number `keep_from` on.
+    pub fn delete_old_files(&self, retention: Duration, keep_from: u64) {
+        let limit = Duration::from_millis(self.clock.unix_millis()).saturating_sub(retention);
+        self.uploader.delete(OldObjects { through_millis: limit.as_millis() as u64, keep_from });
+    }
+
+    /// The number of the first file that is not in the bucket yet.
+    pub fn index(&self) -> u64 {
+        self.writer.index().saturating_sub(self.uploader.waiting() as u64)
+    }
+
+    /// Stops uploading, and releases the lock.
+    ///
+    /// # Errors
+    /// When the local file cannot be written.
+    pub fn close(self) -> Result<(), Error> {
+        if self.uploader.waiting() > 0 || self.first_record.is_some() {
+            tracing::warn!(
+                "stopping before all binlogs are uploaded; the next start continues from the checkpoint"
+            );
+        }
+        self.uploader.stop(RELEASE_TIMEOUT);
+        self.writer.close()
+    }
+
+    fn is_due(&self) -> bool {
+        self.first_record.is_some_and(|first| {
+            self.writer.file_bytes() >= self.options.object_bytes
+                || self.clock.monotonic().saturating_sub(first.written_at) >= self.options.object_age
+        })
+    }
+
+    /// Passes the current file to the uploader, unless it is empty. Its last commit_ts must be complete.
+    fn close_file(&mut self) -> Result<(), Error> {
+        let Some(first) = self.first_record.take() else { return Ok(()) };
+        self.writer.sync(self.last)?;
+        let (index, path) = self.writer.next_file()?;
+        self.uploader.upload(spool::close_file(&path, index, first.commit_ts)?);
+        self.closed += 1;
+        Ok(())
+    }
+}

@@ -1,0 +1,88 @@
+//! Reads the records of one uncompressed file, with little memory.
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read as _, Seek as _, SeekFrom, Take};
+use std::path::Path;
+
+use binlog_types::CommitTs;
+
+use crate::files::record::{CHECKSUM_LEN, HEADER_LEN};
+use crate::files::tail::{Record, check_record, is_interrupted, next_record};
+
+/// What [`CheckedRecords::advance`] has found.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CheckedRecord {
+    /// A record with the right checksum.
+    Intact {
+        /// The record's commit_ts.
+        commit_ts: CommitTs,
+        /// The offset after the record.
+        end: u64,
+    },
+    /// Damaged or incomplete records, up to the next intact one or to the end of the file.
+    Damaged {
+        /// Where the damage begins.
+        offset: u64,
+        /// A crash has interrupted the write of the last record. Nothing follows it.
+        is_interrupted: bool,
+    },
+}
+
+/// Reads each record twice: first to check it, then as a stream. So a record can be larger than memory.
+#[derive(Debug)]
+pub struct CheckedRecords {
+    /// Its limit is the unread rest of the current payload.
+    payload: Take<BufReader<File>>,
+    payload_end: u64,
+    next_offset: u64,
+    file_len: u64,
+}
+
+impl CheckedRecords {
+    /// Opens a file. A record must begin at `offset`.
+    ///
+    /// # Errors
+    /// When the file cannot be read.
+    pub fn open(path: &Path, offset: u64) -> io::Result<Self> {
+        let file = File::open(path)?;
+        let file_len = file.metadata()?.len();
+        let payload = BufReader::with_capacity(1 << 20, file).take(0);
+        Ok(CheckedRecords { payload, payload_end: 0, next_offset: offset, file_len })
+    }
+
+    /// Checks the next record. `None`: the file ends.
+    ///
+    /// # Errors
+    /// When the file cannot be read.
+    pub fn advance(&mut self) -> io::Result<Option<CheckedRecord>> {
+        let offset = self.next_offset;
+        if offset >= self.file_len {
+            return Ok(None);
+        }
+        let skipped = offset - (self.payload_end - self.payload.limit());
+        self.payload.set_limit(0);
+        let reader = self.payload.get_mut();
+        reader.seek_relative(skipped as i64)?;
+        Ok(Some(match check_record(reader, self.file_len - offset)? {
+            Record::Intact { commit_ts, len } => {
+                reader.seek_relative(HEADER_LEN as i64 - len as i64)?;
+                self.next_offset = offset + len;
+                self.payload_end = self.next_offset - CHECKSUM_LEN as u64;
+                self.payload.set_limit(len - (HEADER_LEN + CHECKSUM_LEN) as u64);
+                CheckedRecord::Intact { commit_ts, end: self.next_offset }
+            }
+            Record::Damaged(_) => {
+                self.next_offset = next_record(reader.get_ref(), offset + 1)?.unwrap_or(self.file_len);
+                let is_interrupted =
+                    self.next_offset == self.file_len && is_interrupted(reader.get_ref(), offset)?;
+                self.payload_end = reader.seek(SeekFrom::Start(self.next_offset))?;
+                CheckedRecord::Damaged { offset, is_interrupted }
+            }
+        }))
+    }
+
+    /// The unread rest of the payload of the last intact record.
+    pub fn payload(&mut self) -> &mut impl BufRead {
+        &mut self.payload
+    }
+}

@@ -1,0 +1,73 @@
+//! Reads and writes the binlog files of the drainer's destination `file`. The format is that of the original, the Go
+//! version.
+//!
+//! ```text
+//! DIR/binlog-0000000000000000-20190101010101      record record record …
+//!     binlog-0000000000000001-20190101020202
+//!
+//! record = magic u32 │ length u64 │ payload │ CRC-32C u32      (little-endian)
+//! ```
+//!
+//! A payload is a `pb_binlog.Binlog`: the row changes of a transaction, or the text of a DDL. Each row has
+//! its column names and types. The files have no cluster id. Only those of our drainer have table definitions.
+//!
+//! - [`Writer`] appends events to the files of a directory, [`BucketWriter`] to those in a bucket.
+//! - [`Archive`] lists the files of a directory, [`FileName`] parses their names.
+//! - [`Records`] reads the records of a range in order, as [`Part`]s.
+//! - [`Decoder`] converts records to events.
+//! - [`TableDetails`] and [`DdlDetails`] are what our drainer adds to the records.
+//! - [`complete_row`] gives a row a definition that comes from the texts of DDLs.
+//! - [`framing`] and [`conventions`] are the parts that the relay log uses, too.
+
+mod bucket_writer;
+mod byte_stream;
+mod checked_records;
+mod column;
+mod ddl_query;
+mod decode;
+mod directory;
+mod encode;
+mod error;
+mod file_name;
+mod json;
+mod part;
+mod record;
+mod record_details;
+mod record_file;
+mod records;
+mod schema_details;
+mod splitter;
+mod spool;
+mod spooled_bytes;
+mod tail;
+mod text_rows;
+mod uploader;
+mod writer;
+
+/// Files and records, whatever their payloads.
+pub mod framing {
+    pub use crate::files::checked_records::{CheckedRecord, CheckedRecords};
+    pub use crate::files::directory::list_files;
+    pub use crate::files::record::MAX_PAYLOAD;
+    pub use crate::files::record_file::RecordFile;
+    pub use crate::files::writer::{new_path, open_file};
+}
+
+/// How the Go version writes columns, values and DDL, in all its formats.
+pub mod conventions {
+    pub use crate::files::column::{column_of_type, typed_value};
+    pub use crate::files::ddl_query::{DdlText, ddl_query, ddl_text};
+    pub use crate::files::encode::in_zone;
+}
+
+pub use bucket_writer::{BucketWriter, UploadOptions};
+pub use decode::{Decoder, has_definition};
+pub use directory::{Archive, FileInfo};
+pub use error::{CorruptRecord, Error};
+pub use file_name::{FileName, InvalidFileName};
+pub use part::Part;
+pub use record::MAGIC;
+pub use records::{EarlyEnd, Records};
+pub use schema_details::{DdlDetails, TableDetails};
+pub use text_rows::complete_row;
+pub use writer::{Writer, WriterOptions};

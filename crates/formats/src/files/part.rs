@@ -1,0 +1,107 @@
+//! A record, or some rows of a large one, with the definitions of its tables.
+
+use std::collections::HashMap;
+use std::path::{Path, PathBuf};
+
+use binlog_catalog::{Chunk, Ddl, TableRef};
+use binlog_proto::pb_binlog;
+use binlog_types::{CommitTs, SchemaVersion, StartTs};
+use bytes::Bytes;
+use prost::Message as _;
+
+use crate::files::Error;
+use crate::files::record_details::{RecordDetails, RowDetails};
+use crate::files::splitter::Splitter;
+
+/// The latest definition of each table in a file, by its id.
+pub(crate) type Definitions = HashMap<i64, TableRef>;
+
+/// A record. A large one comes in several parts, of a few MiB each.
+#[derive(Clone, Debug)]
+pub struct Part {
+    /// The file.
+    pub path: PathBuf,
+    /// The record's offset in the uncompressed file.
+    pub offset: u64,
+    /// The size of the part.
+    pub bytes: usize,
+    /// The fields that both drainers write.
+    pub binlog: pb_binlog::Binlog,
+    /// The Go version writes no start_ts. Its records with the same commit_ts get 0, 1, 2, …, to tell them apart.
+    pub start_ts: StartTs,
+    /// The early index drops before the record, and then its own DDL. Empty in records of the Go version.
+    pub ddls: Vec<Ddl>,
+    pub(crate) schema_version: SchemaVersion,
+    pub(crate) chunk: Chunk,
+    /// Whether the next record has the same commit_ts.
+    pub(crate) shares_commit_ts: bool,
+    /// The definition for each row. `None`: the Go version wrote the row, or the definition was in a corrupt record.
+    pub(crate) tables: Vec<Option<TableRef>>,
+}
+
+impl Part {
+    /// Decodes the next part of the record at `offset`. Adds its definitions to those of the file.
+    pub(crate) fn read(
+        path: &Path,
+        offset: u64,
+        parts: &mut Splitter,
+        definitions: &mut Definitions,
+    ) -> Result<Option<Self>, Error> {
+        let decode = |payload| Part::decode(path, offset, payload, definitions);
+        let payload = parts.next_part().map_err(|error| error.to_string());
+        payload.and_then(|payload| payload.map(decode).transpose()).map_err(|what| Error::Unreadable {
+            path: path.to_owned(),
+            offset,
+            commit_ts: CommitTs::ZERO,
+            what,
+        })
+    }
+
+    fn decode(
+        path: &Path,
+        offset: u64,
+        payload: Bytes,
+        definitions: &mut Definitions,
+    ) -> Result<Self, String> {
+        let (path, bytes) = (path.to_owned(), payload.len());
+        let details = RecordDetails::decode(payload.clone()).map_err(|error| error.to_string())?;
+        let binlog = pb_binlog::Binlog::decode(payload).map_err(|error| error.to_string())?;
+        for table in details.tables {
+            let table = table.into_table()?;
+            definitions.insert(table.table.id.0, table);
+        }
+        let definition = |row: &RowDetails| {
+            definitions.get(&row.table_id).filter(|known| RowDetails::of(&known.table) == *row).cloned()
+        };
+        let tables: Vec<_> = details.dml_data.unwrap_or_default().events.iter().map(definition).collect();
+        let commit_ts = CommitTs::new(binlog.commit_ts as u64);
+        let mut ddls: Vec<Ddl> =
+            details.ddls.into_iter().map(|ddl| ddl.into_ddl(commit_ts)).collect::<Result<_, _>>()?;
+        // Sinks need each event's identity to be above the last one. An early index drop may come from an earlier record,
+        // which the filter has removed.
+        for (early, distance) in ddls.iter_mut().rev().filter(|ddl| ddl.early_index_drop).zip(1..) {
+            early.start_ts = StartTs::new(details.start_ts.saturating_sub(distance));
+        }
+        let chunk = Chunk { before: 0, through: details.is_continued.then_some(tables.len() as u64) };
+        let (start_ts, schema_version) =
+            (StartTs::new(details.start_ts), SchemaVersion(details.schema_version));
+        let shares_commit_ts = details.shares_commit_ts;
+        Ok(Part {
+            path,
+            offset,
+            bytes,
+            binlog,
+            start_ts,
+            ddls,
+            schema_version,
+            chunk,
+            shares_commit_ts,
+            tables,
+        })
+    }
+
+    /// The record's commit_ts.
+    pub fn commit_ts(&self) -> CommitTs {
+        CommitTs::new(self.binlog.commit_ts as u64)
+    }
+}

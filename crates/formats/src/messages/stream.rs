@@ -1,0 +1,51 @@
+//! Reads messages that follow each other without a separator.
+//!
+//! Protobuf reads such bytes as one message with the tables of all. So a large transaction can be written and read in
+//! chunks, while the original sees a single message.
+
+use std::io::{self, BufRead, Read as _};
+
+use bytes::Bytes;
+use prost::Message as _;
+
+use crate::messages::message::Binlog;
+
+/// Each message begins with this key, that of field 1.
+const FIRST_KEY: u8 = 0x08;
+
+/// Reads the next message. `None`: there are no more bytes.
+///
+/// # Errors
+/// When reading fails, or the bytes are no message.
+pub fn read_message(from: &mut impl BufRead) -> io::Result<Option<Binlog>> {
+    let mut bytes = Vec::new();
+    while from.fill_buf()?.first().is_some_and(|next| *next != FIRST_KEY || bytes.is_empty()) {
+        let len = match copy_varint(from, &mut bytes)? & 7 {
+            0 => copy_varint(from, &mut bytes).map(|_| 0)?,
+            1 => 8,
+            2 => copy_varint(from, &mut bytes)?,
+            5 => 4,
+            wire_type => return Err(io::Error::other(format!("unknown wire type {wire_type}"))),
+        };
+        // The buffer grows as bytes arrive, so a wrong length allocates nothing.
+        from.by_ref().take(len).read_to_end(&mut bytes)?;
+    }
+    if bytes.is_empty() {
+        return Ok(None);
+    }
+    Binlog::decode(Bytes::from(bytes)).map(Some).map_err(io::Error::other)
+}
+
+fn copy_varint(from: &mut impl BufRead, to: &mut Vec<u8>) -> io::Result<u64> {
+    let mut number = 0;
+    for shift in (0..u64::BITS).step_by(7) {
+        let mut byte = [0];
+        from.read_exact(&mut byte)?;
+        to.extend(byte);
+        number |= u64::from(byte[0] & 0x7f) << shift;
+        if byte[0] < 0x80 {
+            return Ok(number);
+        }
+    }
+    Err(io::Error::other("a number has more than 64 bits"))
+}

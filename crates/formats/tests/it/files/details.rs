@@ -1,0 +1,171 @@
+//! Writes the events of captured traffic, and expects the same events back.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use binlog_catalog::meta::{job_history_range, objects_of_job};
+use binlog_catalog::{
+    ChangeKind, Chunk, Ddl, Event, Interpreted, Interpreter, RowChange, Start, Transaction, Value,
+};
+use binlog_formats::files::{Archive, Decoder, Error, Writer, has_definition};
+use binlog_proto::binlog::{Binlog, BinlogType};
+use binlog_proto::prewrite_body;
+use binlog_testkit::fixtures;
+use binlog_types::{CommitTs, Range, SchemaVersion, StartTs, Zone};
+use jiff::tz::TimeZone;
+use prost::Message as _;
+
+use crate::files::all;
+use crate::files::writer::{options, paths, text};
+
+/// The events of a capture that change something.
+fn events_of_pumps(capture: &str) -> Vec<Event> {
+    let (start, end) = job_history_range();
+    let jobs = fixtures::meta(capture).unwrap().into_iter().filter(|(key, _)| (&start..&end).contains(&key));
+    let objects: Vec<_> = jobs.flat_map(|(_, json)| objects_of_job(&json).unwrap()).collect();
+    let complete = objects.iter().map(|object| object.schema_version).max().unwrap();
+    let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(0)));
+    interpreter.add_schema_objects(objects, SchemaVersion(complete)).unwrap();
+    let (mut prewrites, mut records) = (BTreeMap::new(), BTreeMap::new());
+    for write in fixtures::writes(capture).unwrap() {
+        let binlog = Binlog::decode(write.payload).unwrap();
+        let identity = (CommitTs::new(binlog.commit_ts as u64), StartTs::new(binlog.start_ts as u64));
+        match binlog.tp() {
+            BinlogType::Prewrite => prewrites.insert(identity.1, prewrite_body(&binlog)),
+            BinlogType::Commit => records.insert(identity, prewrites.remove(&identity.1).unwrap()),
+            _ => None,
+        };
+    }
+    let events = records.iter().filter_map(|((commit_ts, start_ts), body)| {
+        match interpreter.interpret(*start_ts, *commit_ts, body).unwrap() {
+            Interpreted::Event(Event::Ddl(ddl)) if ddl.changes.is_empty() => None,
+            Interpreted::Event(event) => Some(event),
+            _ => None,
+        }
+    });
+    events.collect()
+}
+
+fn write(dir: &Path, max_file_bytes: u64, events: &[Event]) {
+    let mut options = options(dir, max_file_bytes);
+    options.zone = TimeZone::fixed(jiff::tz::offset(-5));
+    let mut writer = Writer::open(options, None).unwrap();
+    events.iter().for_each(|event| writer.append(event).unwrap());
+    writer.sync(CommitTs::MAX).unwrap();
+}
+
+fn read(dir: &Path, range: Range) -> Vec<Event> {
+    let (mut records, mut decoder) = (Archive::open(dir).unwrap().records(range), Decoder::as_written());
+    let parts = std::iter::from_fn(|| records.next_intact().unwrap());
+    parts.flat_map(|part| decoder.events(part).unwrap()).collect()
+}
+
+/// Removes what the original's format cannot hold: the binary form of JSON, and generated values of updated rows.
+fn comparable(mut event: Event) -> Event {
+    let Event::Transaction(transaction) = &mut event else { return event };
+    for RowChange { table, kind } in &mut transaction.changes {
+        let (rows, is_update) = match kind {
+            ChangeKind::Insert(row) | ChangeKind::Delete(row) => (vec![row], false),
+            ChangeKind::Update { before, after } => (vec![before, after], true),
+        };
+        for (value, column) in rows.into_iter().flat_map(|row| row.iter_mut().zip(&table.table.columns)) {
+            match value {
+                Some(_) if is_update && column.is_generated() => *value = None,
+                Some(json @ Value::Json(_)) => *json = Value::Bytes(json.to_text(column).unwrap().into()),
+                _ => {}
+            }
+        }
+    }
+    event
+}
+
+fn assert_same(expected: &[Event], found: Vec<Event>) {
+    assert_eq!(expected.len(), found.len());
+    for (expected, found) in expected.iter().cloned().map(comparable).zip(found.into_iter().map(comparable)) {
+        if let (Event::Transaction(expected), Event::Transaction(found)) = (&expected, &found) {
+            expected.changes.iter().zip(&found.changes).for_each(|(a, b)| assert_eq!(a.kind, b.kind));
+        }
+        assert_eq!(expected, found);
+    }
+}
+
+fn transaction(event: Event) -> Transaction {
+    let Event::Transaction(transaction) = event else { panic!("{event:?}") };
+    transaction
+}
+
+#[test]
+fn files_give_the_same_events_as_pumps_wherever_reading_starts() {
+    for capture in ["types", "ddl"] {
+        let (dir, events) = (tempfile::tempdir().unwrap(), events_of_pumps(capture));
+        write(dir.path(), 60_000, &events);
+        assert_same(&events, read(dir.path(), all()));
+
+        let files = paths(dir.path());
+        files[..files.len() / 2].iter().for_each(|path| fs::remove_file(path).unwrap());
+        let first = Archive::open(dir.path()).unwrap().first().unwrap();
+        let rest = &events[events.partition_point(|event| event.commit_ts() < first)..];
+        assert!(rest.len() > 20 && rest.len() < events.len());
+        assert_same(rest, read(dir.path(), all()));
+        assert_same(&rest[5..], read(dir.path(), Range { after: rest[4].commit_ts(), ..all() }));
+    }
+}
+
+#[test]
+fn early_index_drops_come_before_their_record_and_do_not_confuse_a_restart() {
+    let is_alter = |event: &Event| matches!(event, Event::Ddl(ddl) if ddl.query.contains("DROP INDEX"));
+    let Some(Event::Ddl(ddl)) = events_of_pumps("ddl").into_iter().find(is_alter) else { panic!("no DDL") };
+    let (commit_ts, start_ts, zone) = (CommitTs::new(10), StartTs::new(4), Zone::of_location("", -3600));
+    let early = Event::Ddl(Ddl { commit_ts, start_ts, zone, early_index_drop: true, ..ddl });
+    let rows = [5, 6].map(|ts| {
+        Event::Transaction(Transaction { start_ts: StartTs::new(ts), ..transaction(text(10, 1, 1)) })
+    });
+    let dir = tempfile::tempdir().unwrap();
+    write(dir.path(), u64::MAX, &[early.clone(), rows[0].clone()]);
+    write(dir.path(), u64::MAX, &rows);
+    assert_same(&[&[early], &rows[..]].concat(), read(dir.path(), all()));
+}
+
+#[test]
+fn rows_whose_definition_is_in_a_corrupt_record_are_still_read() {
+    let dir = tempfile::tempdir().unwrap();
+    write(dir.path(), u64::MAX, &[text(10, 1, 1), text(20, 2, 1)]);
+    flip_a_bit(dir.path(), 50);
+    let [event] = read(dir.path(), all()).try_into().unwrap();
+    let [change] = transaction(event).changes.try_into().unwrap();
+    assert!(!has_definition(&change) && change.kind == transaction(text(20, 2, 1)).changes[0].kind);
+}
+
+#[test]
+fn a_large_record_comes_in_chunks_but_only_if_all_of_it_is_intact() {
+    let dir = tempfile::tempdir().unwrap();
+    let rows: Vec<Event> = (0..200).map(|id| text(10, id, 100_000)).chain([text(20, 0, 1)]).collect();
+    write(dir.path(), u64::MAX, &rows);
+    let chunks: Vec<Transaction> = read(dir.path(), all()).into_iter().map(transaction).collect();
+    let mut before = 0;
+    for Transaction { commit_ts, chunk, changes, .. } in chunks.iter().filter(|txn| txn.commit_ts.raw() == 10)
+    {
+        let through = before + changes.len() as u64;
+        assert_eq!(
+            *chunk,
+            Chunk { before, through: Some(through).filter(|rows| *rows < 200) },
+            "{commit_ts}"
+        );
+        assert!(changes.len() < 50);
+        before = through;
+    }
+    let expected = rows.into_iter().flat_map(|event| transaction(event).changes);
+    assert!(chunks.into_iter().flat_map(|txn| txn.changes).eq(expected));
+
+    flip_a_bit(dir.path(), 19_900_000);
+    let mut records = Archive::open(dir.path()).unwrap().records(all());
+    assert!(matches!(records.next(), Err(Error::Corrupt { offset: 0, .. })));
+}
+
+fn flip_a_bit(dir: &Path, offset: usize) {
+    let path = &paths(dir)[0];
+    let mut bytes = fs::read(path).unwrap();
+    bytes[offset] ^= 1;
+    fs::write(path, bytes).unwrap();
+}

@@ -1,0 +1,6 @@
+//! Tests of binlog files and messages, with those that the original has written.
+
+#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+
+mod files;
+mod messages;

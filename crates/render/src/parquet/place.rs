@@ -1,0 +1,156 @@
+//! The directory or the bucket that gets the files. Only one process writes there at a time.
+
+use std::fs::{self, File, TryLockError};
+use std::io::{self, Read as _, Write};
+use std::path::Path;
+
+use binlog_bucket::{BucketUrl, Location, WriterLock};
+
+use crate::parquet::error::Error;
+
+/// The folder for reparo's own files. Query engines skip names that begin with `_`.
+pub(crate) const OWN_FOLDER: &str = "_reparo";
+
+/// Names of files are relative to the place, with `/` between folders.
+#[derive(Debug)]
+pub(crate) struct Place(Location);
+
+/// The right to write. It ends when it is dropped.
+#[derive(Debug)]
+pub(crate) enum Lock {
+    File { _file: File },
+    Object(WriterLock),
+}
+
+impl Place {
+    /// Opens a URL, or a directory. Creates the directory if it is missing.
+    pub(crate) fn open(text: &str) -> Result<Self, Error> {
+        let path = Path::new(text);
+        if binlog_bucket::is_url(text) {
+            let url: BucketUrl = text.parse()?;
+            if url.has_key_file() {
+                return Err(Error::KeyFile { place: url.to_string() });
+            }
+        } else {
+            fs::create_dir_all(path).map_err(failed("create the directory", path))?;
+        }
+        Ok(Place(Location::new(path)?))
+    }
+
+    /// Returns the name of the place, for messages.
+    pub(crate) fn name(&self) -> String {
+        self.0.path().display().to_string()
+    }
+
+    /// Takes the lock. This also proves the permission to write.
+    pub(crate) fn lock(&self, owner: &str) -> Result<Lock, Error> {
+        let folder = self.0.join(OWN_FOLDER);
+        if let Some(bucket) = folder.bucket() {
+            return Ok(Lock::Object(bucket.lock(owner)?));
+        }
+        let folder = folder.path();
+        let path = folder.join("lock");
+        let file =
+            fs::create_dir_all(folder).and_then(|()| File::create(&path)).map_err(failed("write", &path))?;
+        match file.try_lock() {
+            Ok(()) => Ok(Lock::File { _file: file }),
+            Err(TryLockError::WouldBlock) => Err(Error::InUse { place: self.name() }),
+            Err(TryLockError::Error(source)) => Err(failed("lock", &path)(source)),
+        }
+    }
+
+    /// Returns the folders at the top.
+    pub(crate) fn folders(&self) -> Result<Vec<String>, Error> {
+        let mut folders = self.0.list().map_err(failed("read", self.0.path()))?.directories;
+        // A file system has `lost+found` at its top.
+        folders.retain(|folder| folder != "lost+found");
+        Ok(folders)
+    }
+
+    /// Returns the files in `folder` and in all folders below it.
+    pub(crate) fn files(&self, folder: &str) -> Result<Vec<String>, Error> {
+        let (location, full_name) = (self.0.join(folder), |name: &str| format!("{folder}/{name}"));
+        if let Some(bucket) = location.bucket() {
+            // One listing needs far fewer requests than one for each folder.
+            return Ok(bucket.list()?.iter().map(|object| full_name(&object.name)).collect());
+        }
+        let listing = location.list().map_err(failed("read", location.path()))?;
+        let mut files: Vec<String> = listing.files.iter().map(|(name, _)| full_name(name)).collect();
+        for below in &listing.directories {
+            files.extend(self.files(&full_name(below))?);
+        }
+        Ok(files)
+    }
+
+    pub(crate) fn read(&self, name: &str) -> Result<Vec<u8>, Error> {
+        let (file, mut bytes) = (self.0.join(name), Vec::new());
+        file.open()
+            .and_then(|mut reader| reader.read_to_end(&mut bytes))
+            .map_err(failed("read", file.path()))?;
+        Ok(bytes)
+    }
+
+    /// Creates a file, which is complete and durable when it appears. Never replaces one.
+    pub(crate) fn create(
+        &self,
+        lock: &Lock,
+        name: &str,
+        write: impl FnOnce(&mut (dyn Write + Send)) -> io::Result<()>,
+    ) -> Result<(), Error> {
+        let path = self.0.path().join(name);
+        let Some(bucket) = self.0.bucket() else {
+            return create_file(self.0.path(), name, write).map_err(failed("write", &path));
+        };
+        let mut object = bucket.writer(name);
+        write(&mut object).map_err(failed("write", &path))?;
+        lock.check()?;
+        Ok(object.finish()?)
+    }
+
+    pub(crate) fn delete(&self, lock: &Lock, name: &str) -> Result<(), Error> {
+        lock.check()?;
+        if let Some(bucket) = self.0.bucket() {
+            return Ok(bucket.delete(name)?);
+        }
+        let path = self.0.path().join(name);
+        fs::remove_file(&path)
+            .and_then(|()| sync_folders(self.0.path(), name))
+            .map_err(failed("delete", &path))
+    }
+}
+
+impl Lock {
+    fn check(&self) -> Result<(), Error> {
+        match self {
+            Lock::File { .. } => Ok(()),
+            Lock::Object(lock) => Ok(lock.check()?),
+        }
+    }
+}
+
+fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
+    move |source| Error::Io { action, path: path.display().to_string(), source }
+}
+
+fn create_file(
+    root: &Path,
+    name: &str,
+    write: impl FnOnce(&mut (dyn Write + Send)) -> io::Result<()>,
+) -> io::Result<()> {
+    let (incomplete, path) = (root.join(OWN_FOLDER).join("incomplete"), root.join(name));
+    // The lock keeps other writers from creating it after this check.
+    if path.try_exists()? {
+        return Err(io::ErrorKind::AlreadyExists.into());
+    }
+    let mut file = File::create(&incomplete)?;
+    write(&mut file)?;
+    file.sync_all()?;
+    fs::create_dir_all(path.parent().unwrap_or(root))?;
+    fs::rename(&incomplete, &path)?;
+    sync_folders(root, name)
+}
+
+/// Syncs the folders from `root` down to the file `name`.
+fn sync_folders(root: &Path, name: &str) -> io::Result<()> {
+    Path::new(name).ancestors().skip(1).try_for_each(|folder| File::open(root.join(folder))?.sync_all())
+}

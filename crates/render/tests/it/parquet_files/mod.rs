@@ -1,0 +1,7 @@
+//! Writes Parquet files, and reads them back.
+
+mod captures;
+mod files;
+mod reader;
+mod runs;
+mod support;
