@@ -14,16 +14,16 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
-use crate::archive::control::ArchiveControl;
-use crate::budget::Budget;
-use crate::config::Settings;
-use crate::drain::DrainControl;
-use crate::metrics::Metrics;
-use crate::oracle::TimeSource;
-use crate::registry_copy::RegistryCopy;
-use crate::resolver::OutcomeClient;
-use crate::run_time::RunTime;
-use crate::watermark::WatermarkNotifier;
+use crate::membership::drain::DrainControl;
+use crate::membership::oracle::TimeSource;
+use crate::membership::registry_copy::RegistryCopy;
+use crate::reporting::metrics::Metrics;
+use crate::retention::archive::control::ArchiveControl;
+use crate::retention::run_time::RunTime;
+use crate::serving::budget::Budget;
+use crate::settings::config::Settings;
+use crate::writing::resolver::OutcomeClient;
+use crate::writing::watermark::WatermarkNotifier;
 
 /// The state of a running pump.
 #[derive(Debug)]
@@ -88,7 +88,7 @@ impl Context {
 pub(crate) type SharedContext = Arc<Context>;
 
 /// Publishes the latest complete version of the schema history to readers. Also passes the readers' requests to
-/// [`crate::schema_follower`], which extends the history.
+/// [`crate::writing::schema_follower`], which extends the history.
 #[derive(Debug)]
 pub(crate) struct SchemaNotifier {
     complete_version: watch::Sender<SchemaVersion>,
@@ -178,7 +178,7 @@ impl fmt::Display for DiskShortage {
     }
 }
 
-/// What background tasks read for [`crate::report`].
+/// What background tasks read for [`crate::reporting::report`].
 #[derive(Debug, Default)]
 pub(crate) struct Samples {
     pub(crate) store: Sample<StoreReport>,

@@ -8,63 +8,44 @@
 //! drainer ◄──PullBinlogs, Scan── grpc ◄─────────────────── storage
 //! ```
 //!
-//! The storage engine is synchronous and has its own threads. This crate adds the network protocols (`grpc`, `http`),
-//! the pump's state and its entry in the registry (`registrar`), and the background tasks (`timestamps`, `gc`, `archive`,
-//! `schema_follower`, `resolver`). `run` starts and stops all parts; read it for the order of the steps.
+//! The storage engine is synchronous and has its own threads. This crate adds the rest, in one folder for each job:
+//!
+//! - `run` starts and stops all parts. Read it first, for the order of the steps.
+//! - `settings` checks what the user has written.
+//! - `membership` joins and leaves the cluster.
+//! - `serving` answers gRPC and HTTP.
+//! - `writing` gets changes into the store, and lets the watermark advance.
+//! - `retention` archives and deletes old binlogs.
+//! - `reporting` has the metrics and the page.
+//! - `takeover` reads the data directory of the original's pump.
 //!
 //! **Invariant:** a write is acknowledged only after the store has synced it.
 //!
 //! **Invariant:** no stream goes beyond the store's watermark. No new binlog can arrive at or below the watermark.
 
-mod archive;
-mod budget;
-mod capture;
-mod cluster_access;
-mod config;
-mod connection_slots;
 mod context;
 mod data_dir;
-mod disk_monitor;
-mod drain;
 mod error;
-mod flags;
-mod free_space;
 #[cfg(test)]
 mod fuzz;
-mod gc;
-mod grpc;
-mod hold;
-mod http;
-mod indexer;
-mod known_pumps;
-mod metrics;
-mod oracle;
+mod membership;
 mod process;
-mod registrar;
-mod registry_copy;
-mod report;
-mod request_body;
-mod request_dispatcher;
-mod resolver;
+mod reporting;
+mod retention;
 mod run;
-mod run_time;
-mod schema_follower;
-mod serve;
-mod sockets;
-mod status_log;
-mod store_writer;
+mod serving;
+mod settings;
 mod takeover;
-mod timestamps;
-mod watermark;
+mod writing;
 
 #[doc(hidden)]
 pub mod internals;
 
 pub use binlog_monitor::FreeSpace;
-pub use config::{Config, PurgedPull, StorageConfig};
-pub use connection_slots::raise_open_files;
 pub use error::Error;
-pub use flags::PROGRAM;
-pub use free_space::SpaceProbe;
 pub use process::main;
+pub use retention::free_space::SpaceProbe;
 pub use run::{Pump, run, start};
+pub use serving::connection_slots::raise_open_files;
+pub use settings::config::{Config, PurgedPull, StorageConfig};
+pub use settings::flags::PROGRAM;

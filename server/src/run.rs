@@ -16,28 +16,28 @@ use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use crate::archive::control::ArchiveControl;
-use crate::archive::uploads;
-use crate::budget::Budget;
-use crate::cluster_access::{ClusterAccess, connect_to_cluster};
-use crate::config::{Config, Settings};
 use crate::context::{CallCounts, Context, DiskSpace, GcTrigger, Samples, SchemaNotifier, SharedContext};
 use crate::data_dir::DataDir;
-use crate::drain::{self, DrainControl, DrainResult};
 use crate::error::{Error, FIRST_TSO_ACTION, REGISTER_ACTION};
-use crate::metrics::Metrics;
-use crate::oracle::{self, TimeSource};
-use crate::registry_copy::RegistryCopy;
-use crate::resolver::OutcomeClient;
-use crate::run_time::RunTime;
-use crate::serve::Services;
-use crate::sockets::{bind, listen_on_socket};
+use crate::membership::cluster_access::{ClusterAccess, connect_to_cluster};
+use crate::membership::drain::{self, DrainControl, DrainResult};
+use crate::membership::oracle::{self, TimeSource};
+use crate::membership::registry_copy::RegistryCopy;
+use crate::membership::{known_pumps, registrar};
+use crate::reporting::metrics::Metrics;
+use crate::reporting::{report, status_log};
+use crate::retention::archive::control::ArchiveControl;
+use crate::retention::archive::uploads;
+use crate::retention::run_time::RunTime;
+use crate::retention::{disk_monitor, gc, hold};
+use crate::serving::budget::Budget;
+use crate::serving::serve::Services;
+use crate::serving::sockets::{bind, listen_on_socket};
+use crate::settings::config::{Config, Settings};
 use crate::takeover::Takeover;
-use crate::watermark::WatermarkNotifier;
-use crate::{
-    capture, disk_monitor, gc, hold, indexer, known_pumps, registrar, report, resolver, schema_follower,
-    status_log, timestamps,
-};
+use crate::writing::resolver::{self, OutcomeClient};
+use crate::writing::watermark::WatermarkNotifier;
+use crate::writing::{capture, indexer, schema_follower, timestamps};
 
 /// How long open requests may take when the pump stops.
 const OPEN_REQUESTS_TIMEOUT: Duration = Duration::from_secs(10);

@@ -272,7 +272,7 @@ async fn rows_without_a_dropped_key_column_are_found() {
 async fn a_view_works_without_the_account_of_its_definer() {
     let table = in_db(builder(1, "t").column("v", ColumnType::int()).build());
     let view = builder(2, "w").column("v", ColumnType::int()).build();
-    let view = in_db(binlog_catalog::Table { kind: binlog_catalog::TableKind::View, ..view });
+    let view = in_db(Table { kind: binlog_catalog::TableKind::View, ..view });
     let query = "CREATE ALGORITHM = UNDEFINED DEFINER = `gone`@`%` SQL SECURITY DEFINER VIEW `d`.`w` AS SELECT `v` FROM `d`.`t`";
     for database in Database::servers() {
         let events = vec![

@@ -1,0 +1,233 @@
+//! Makes a closing pump wait until every drainer has read all its binlogs.
+
+use std::time::Duration;
+
+use binlog_cluster::{NodeState, NodeStatus};
+use binlog_types::{CommitTs, Ts};
+use parking_lot::Mutex;
+use serde::Serialize;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use crate::context::SharedContext;
+use crate::writing::timestamps;
+
+const CHECKPOINT_POLL_INTERVAL: Duration = Duration::from_secs(1);
+const TRANSACTION_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// How often the pump logs what it is waiting for.
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
+/// The maximum number of unresolved transactions listed in the status and in the log.
+const MAX_LISTED_TRANSACTIONS: usize = 10;
+
+/// What a closing pump waits for, as `/debug/drain` shows it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct DrainStatus {
+    /// The number of unresolved transactions. `oldest_start_ts` lists the oldest ones.
+    pub(crate) open_transactions: usize,
+    oldest_start_ts: Vec<u64>,
+    /// The commit_ts up to which every drainer must have read. 0 until all transactions have an outcome.
+    until: u64,
+    /// The drainers that have not read up to `until`.
+    pub(crate) drainers: Vec<LaggingDrainer>,
+    /// Why the drainers' checkpoints cannot be read, or that the archive is behind. Otherwise empty.
+    error: String,
+}
+
+impl DrainStatus {
+    /// What keeps the pump from going offline, in words.
+    pub(crate) fn waits_for(&self) -> String {
+        if !self.error.is_empty() {
+            return self.error.clone();
+        }
+        if self.drainers.is_empty() {
+            return format!("the outcomes of its prewrites (unresolved: {})", self.open_transactions);
+        }
+        let names: Vec<&str> = self.drainers.iter().map(|drainer| drainer.node_id.as_str()).collect();
+        format!("drainers that have not read all its binlogs: {}", names.join(", "))
+    }
+}
+
+/// A drainer that has not read all binlogs of this pump.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct LaggingDrainer {
+    node_id: String,
+    state: &'static str,
+    checkpoint: i64,
+    behind_millis: u64,
+}
+
+/// Why the pump no longer waits for drainers.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum DrainResult {
+    /// Every drainer has read all binlogs.
+    Complete,
+    /// An operator ended the wait.
+    Forced(DrainStatus),
+    /// `drain-timeout` is over.
+    TimedOut(DrainStatus),
+}
+
+/// Lets other tasks read the drain's status and abort the drain.
+#[derive(Debug, Default)]
+pub(crate) struct DrainControl {
+    /// None while the pump is not closing.
+    status: Mutex<Option<DrainStatus>>,
+    forced: CancellationToken,
+}
+
+impl DrainControl {
+    /// Aborts the drain. If the drain has not started yet, it ends as soon as it starts.
+    pub(crate) fn force(&self) {
+        self.forced.cancel();
+    }
+
+    pub(crate) fn status(&self) -> Option<DrainStatus> {
+        self.status.lock().clone()
+    }
+}
+
+/// Waits until all transactions of this pump have ended and every drainer that is not offline has read them, and the archive has them. Waits at most for `drain-timeout`.
+pub(crate) async fn wait_until_drained(context: &SharedContext) -> DrainResult {
+    *context.drain.status.lock() = Some(DrainStatus::default());
+    let time_limit = async {
+        match context.settings.drain_timeout {
+            Some(limit) => sleep(limit).await,
+            None => std::future::pending().await,
+        }
+    };
+    let status = || context.drain.status().unwrap_or_default();
+    tokio::select! {
+        () = wait_for_drainers(context) => DrainResult::Complete,
+        () = context.drain.forced.cancelled() => DrainResult::Forced(status()),
+        () = time_limit => DrainResult::TimedOut(status()),
+    }
+}
+
+async fn wait_for_drainers(context: &SharedContext) {
+    let mut reporter = StatusReporter::new(context);
+    let final_ts = wait_for_transactions(context, &mut reporter).await;
+    loop {
+        let mut status = DrainStatus { until: final_ts.raw(), ..DrainStatus::default() };
+        match context.registry_copy.drainers().await {
+            Ok(drainers) => {
+                status.drainers = lagging_drainers(&drainers, final_ts);
+                if status.drainers.is_empty() {
+                    break;
+                }
+            }
+            Err(error) => status.error = error.to_string(),
+        }
+        reporter.report(context, status);
+        sleep(CHECKPOINT_POLL_INTERVAL).await;
+    }
+    if context.settings.archive.is_some() {
+        tracing::info!("waiting until the archive has all binlogs");
+        let error = "the archive does not have all binlogs yet".to_owned();
+        *context.drain.status.lock() =
+            Some(DrainStatus { until: final_ts.raw(), error, ..DrainStatus::default() });
+        context.archive.finish().await;
+    }
+}
+
+/// Waits until all transactions have an outcome and the watermark has passed the time of the call. Returns the watermark.
+async fn wait_for_transactions(context: &SharedContext, reporter: &mut StatusReporter) -> CommitTs {
+    let mut min_watermark = None;
+    loop {
+        let timestamp = timestamps::offer(context).await;
+        min_watermark = min_watermark.or(timestamp);
+        let watermark = context.store.watermark();
+        let open_transactions = context.store.unresolved_count();
+        if min_watermark.is_some_and(|min| watermark >= min) && open_transactions == 0 {
+            return watermark;
+        }
+        let prewrites = context.store.unresolved(MAX_LISTED_TRANSACTIONS);
+        let mut oldest_start_ts: Vec<u64> =
+            prewrites.iter().map(|prewrite| prewrite.start_ts.raw()).collect();
+        oldest_start_ts.sort_unstable();
+        let status = DrainStatus { open_transactions, oldest_start_ts, ..DrainStatus::default() };
+        reporter.report(context, status);
+        sleep(TRANSACTION_POLL_INTERVAL).await;
+    }
+}
+
+fn lagging_drainers(drainers: &[NodeStatus], final_ts: CommitTs) -> Vec<LaggingDrainer> {
+    let lagging = drainers
+        .iter()
+        .filter(|node| node.state != NodeState::Offline && node.max_commit_ts < final_ts.as_i64());
+    let describe = |node: &NodeStatus| {
+        let checkpoint = Ts::new(u64::try_from(node.max_commit_ts).unwrap_or(0));
+        LaggingDrainer {
+            node_id: node.node_id.to_string(),
+            state: node.state.as_str(),
+            checkpoint: node.max_commit_ts,
+            behind_millis: final_ts.ts().physical().saturating_sub(checkpoint.physical()),
+        }
+    };
+    lagging.map(describe).collect()
+}
+
+/// Publishes each new status in [`DrainControl`], and writes it to the log every 10 seconds.
+struct StatusReporter {
+    next_log_at: Duration,
+}
+
+impl StatusReporter {
+    fn new(context: &SharedContext) -> Self {
+        StatusReporter { next_log_at: context.clock.monotonic() + CHECKPOINT_POLL_INTERVAL }
+    }
+
+    fn report(&mut self, context: &SharedContext, status: DrainStatus) {
+        let now = context.clock.monotonic();
+        if now >= self.next_log_at {
+            self.next_log_at = now + LOG_INTERVAL;
+            if !status.error.is_empty() {
+                tracing::error!(
+                    error = status.error,
+                    "cannot read the drainers' checkpoints from the registry; the pump waits, because a drainer may still need its binlogs"
+                );
+            }
+            if status.open_transactions > 0 {
+                tracing::info!(open = status.open_transactions, start_ts = ?status.oldest_start_ts, "Waiting for transactions to end");
+            }
+            for drainer in &status.drainers {
+                tracing::info!(
+                    drainer = drainer.node_id,
+                    state = drainer.state,
+                    checkpoint = drainer.checkpoint,
+                    until = status.until,
+                    behind_ms = drainer.behind_millis,
+                    "Waiting for drainer to consume binlog"
+                );
+            }
+        }
+        *context.drain.status.lock() = Some(status);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use binlog_types::NodeId;
+
+    use super::*;
+
+    #[test]
+    fn lagging_drainers_are_listed() {
+        let node = |name: &str, state, millis| NodeStatus {
+            max_commit_ts: Ts::compose(millis, 0).as_i64(),
+            ..NodeStatus::new(NodeId::new(name).unwrap(), "h:1", state)
+        };
+        let drainers = [
+            node("there", NodeState::Online, 5_000),
+            node("late", NodeState::Paused, 2_000),
+            node("gone", NodeState::Offline, 1_000),
+        ];
+        let lagging = lagging_drainers(&drainers, CommitTs::from(Ts::compose(5_000, 0)));
+        assert_eq!(lagging.len(), 1);
+        assert_eq!(
+            (lagging[0].node_id.as_str(), lagging[0].state, lagging[0].behind_millis),
+            ("late", "paused", 3_000)
+        );
+    }
+}

@@ -1,0 +1,5 @@
+//! What the pump tells about itself: metrics, its page, and a line in the log.
+
+pub(crate) mod metrics;
+pub(crate) mod report;
+pub(crate) mod status_log;

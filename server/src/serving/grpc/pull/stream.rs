@@ -1,0 +1,191 @@
+//! Reads the store for one drainer. While no transactions commit, adds fake binlogs: they only show the drainer how far this pump is.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use binlog_history::Snapshot;
+use binlog_storage::Scan;
+use binlog_types::{CommitTs, Gap, GapReason, Range};
+use bytes::Bytes;
+use tokio::sync::watch;
+use tonic::Status;
+
+use super::frames::MessageEncoder;
+use super::joiner::Joiner;
+use crate::context::SharedContext;
+use crate::serving::grpc::reader::{self, RangeReader, ReadError};
+use crate::serving::grpc::status;
+use crate::settings::config::PurgedPull;
+
+const MAX_BATCH_BYTES: usize = 1 << 20;
+
+/// The stream of one drainer. It reads the next batch only when the connection has taken the last one. So at most one batch is in memory,
+/// however large a transaction is.
+#[derive(Debug)]
+pub(super) struct PullStream {
+    context: SharedContext,
+    watermark: watch::Receiver<CommitTs>,
+    /// The stream has read everything at or below this commit_ts.
+    read_through: CommitTs,
+    /// The last commit_ts that was sent. Fake binlogs must be above it.
+    last_sent_ts: CommitTs,
+    /// When the last bytes were sent. None: a new drainer gets a fake binlog at once, because it returns no records before it knows how far this
+    /// pump is.
+    last_sent_at: Option<Duration>,
+    reader: Option<RangeReader>,
+    /// Encodes the messages. None only while a batch is read, and after a read was cancelled.
+    encoder: Option<MessageEncoder>,
+    ready_chunks: VecDeque<Bytes>,
+    /// The error that follows after `ready_chunks`.
+    pending_error: Option<ReadError>,
+}
+
+impl PullStream {
+    /// Sends everything above `after`.
+    pub(super) fn new(context: SharedContext, after: CommitTs, gzip: bool) -> Self {
+        let watermark = context.watermark.subscribe();
+        let (joiner, start) =
+            context.store.captured_after().map(|_| Joiner::new(context.history.safe_point(), after)).unzip();
+        PullStream {
+            context,
+            watermark,
+            read_through: start.unwrap_or(after),
+            last_sent_ts: after,
+            last_sent_at: None,
+            reader: None,
+            encoder: Some(MessageEncoder::new(gzip, joiner)),
+            ready_chunks: VecDeque::new(),
+            pending_error: None,
+        }
+    }
+
+    /// Whether a message has begun and is not complete.
+    pub(super) fn is_unfinished(&self) -> bool {
+        self.encoder.as_ref().is_none_or(MessageEncoder::is_unfinished)
+    }
+
+    /// Returns the next bytes. None when the pump stops.
+    pub(super) async fn next(&mut self) -> Result<Option<Bytes>, Status> {
+        loop {
+            if let Some(bytes) = self.ready_chunks.pop_front() {
+                self.last_sent_at = Some(self.context.clock.monotonic());
+                return Ok(Some(bytes));
+            }
+            if self.context.stop.is_cancelled() {
+                return Ok(None);
+            }
+            match self
+                .read_batch()
+                .await
+                .map_err(|error| error.unless_archived(&self.context, self.read_through))
+            {
+                Ok(true) => {}
+                Ok(false) => {
+                    if !self.wait_for_data().await? {
+                        return Ok(None);
+                    }
+                }
+                Err(ReadError::Purged(safe_point)) if !self.is_unfinished() => {
+                    self.handle_purged(safe_point)?
+                }
+                Err(error) => {
+                    return Err(reader::count_error(&self.context, error).into_status());
+                }
+            }
+        }
+    }
+
+    /// Reads the next batch. False if everything up to the watermark was read, which is the last complete position.
+    async fn read_batch(&mut self) -> Result<bool, ReadError> {
+        if let Some(error) = self.pending_error.take() {
+            return Err(error);
+        }
+        if self.reader.is_none() {
+            let through = *self.watermark.borrow_and_update();
+            if through <= self.read_through {
+                return Ok(false);
+            }
+            let snapshot = self.context.history.snapshot();
+            let range = Range { after: self.read_through, through: self.end_before_gap(&snapshot, through)? };
+            self.reader = Some(RangeReader::open(snapshot, range).await?);
+        }
+        let Some(reader) = &mut self.reader else { return Ok(false) };
+        let through = reader.through;
+        let Some(mut encoder) = self.encoder.take() else { return Err(status::stopping().into()) };
+        let read = move |scan: &mut Scan| {
+            let encoded = encoder.read(scan, MAX_BATCH_BYTES);
+            (encoder, encoded, scan.complete_through())
+        };
+        let (encoder, encoded, complete_through) = reader.run(read).await?;
+        self.encoder = Some(encoder);
+        self.ready_chunks = encoded.chunks;
+        self.last_sent_ts = encoded.last_commit_ts.unwrap_or(self.last_sent_ts);
+        self.read_through = self.read_through.max(complete_through);
+        if encoded.error.is_some() {
+            self.reader = None;
+            self.pending_error = encoded.error;
+        } else if encoded.is_range_complete {
+            self.reader = None;
+            self.read_through = through;
+        }
+        Ok(true)
+    }
+
+    /// Returns `through`, or the start of the first gap of the capture or the archive before it. Fails if the stream is at that
+    /// gap, because the protocol cannot tell the drainer about it.
+    fn end_before_gap(&self, snapshot: &Snapshot, through: CommitTs) -> Result<CommitTs, Status> {
+        let (store, after) = (&self.context.store, self.read_through.max(self.last_sent_ts));
+        if store.captured_after().is_none() && self.context.settings.archive.is_none()
+            || self.context.settings.purged_pull == PurgedPull::Clamp
+            || through <= after
+        {
+            return Ok(through);
+        }
+        let is_passed = |gap: &Gap| !matches!(gap.reason, GapReason::NotCaptured | GapReason::Other(_));
+        match snapshot.first_gap(Range { after, through }, is_passed) {
+            Some(gap) if gap.range.after <= self.read_through => Err(status::gap(&gap)),
+            gap => Ok(gap.map_or(through, |gap| gap.range.after)),
+        }
+    }
+
+    /// Waits until there is something to read or a fake binlog is due. False when the pump stops.
+    async fn wait_for_data(&mut self) -> Result<bool, Status> {
+        let watermark = *self.watermark.borrow();
+        let interval = self.context.settings.fake_binlog_interval;
+        let until_fake = self
+            .last_sent_at
+            .map_or(Duration::ZERO, |sent_at| interval.saturating_sub(self.context.elapsed_since(sent_at)));
+        if let Some(encoder) = &self.encoder
+            && watermark > self.last_sent_ts
+            && until_fake.is_zero()
+            && watermark <= self.read_through
+        {
+            self.ready_chunks.push_back(encoder.encode_fake(watermark)?);
+            self.last_sent_ts = watermark;
+            return Ok(true);
+        }
+        // If the watermark has not advanced, do not send a fake binlog.
+        let until_fake = if watermark > self.last_sent_ts { until_fake } else { interval };
+        Ok(tokio::select! {
+            () = self.context.stop.cancelled() => false,
+            changed = self.watermark.changed() => changed.is_ok(),
+            () = tokio::time::sleep(until_fake.max(Duration::from_millis(1))) => true,
+        })
+    }
+
+    /// Handles binlogs that GC deleted before this stream read them: returns an error, or continues with the binlogs that are left.
+    fn handle_purged(&mut self, safe_point: CommitTs) -> Result<(), Status> {
+        match self.context.settings.purged_pull {
+            PurgedPull::Error => Err(status::purged(safe_point)),
+            PurgedPull::Clamp => {
+                tracing::error!(
+                    after = %self.read_through, %safe_point,
+                    "drainer request a purged binlog TS, some binlog events may be loss"
+                );
+                self.read_through = self.read_through.max(safe_point);
+                self.last_sent_ts = self.last_sent_ts.max(safe_point);
+                Ok(())
+            }
+        }
+    }
+}

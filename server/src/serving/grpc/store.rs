@@ -1,0 +1,200 @@
+//! Our own service, `store.v1.Store`.
+
+use std::time::Duration;
+
+use binlog_index::possible_duplicates;
+use binlog_proto::store as wire;
+use binlog_proto::store::store_server::Store as Service;
+use binlog_types::SchemaVersion;
+use futures::stream::{self, try_unfold};
+use tonic::{Code, Request, Response, Status};
+
+use super::pump::Responses;
+use super::scan::ScanStream;
+use super::{reader, schema, status};
+use crate::context::SharedContext;
+use crate::settings::config::Settings;
+
+const PROTOCOL_VERSION: u32 = 1;
+const FEATURES: [&str; 3] = ["scan", "schema", "selection"];
+/// How many prewrites without an outcome `Stats` lists.
+const MAX_LISTED_UNRESOLVED: usize = 1000;
+
+/// Serves one pump's store. Cheap to clone.
+#[derive(Clone, Debug)]
+pub(crate) struct StoreService {
+    context: SharedContext,
+}
+
+impl StoreService {
+    pub(crate) fn new(context: SharedContext) -> Self {
+        StoreService { context }
+    }
+
+    /// Clients that do not know their cluster yet send 0.
+    fn check_cluster(&self, requested: u64) -> Result<(), Status> {
+        if requested == 0 || requested == self.context.cluster.0 {
+            Ok(())
+        } else {
+            Err(status::wrong_cluster(requested, self.context.cluster, Code::FailedPrecondition))
+        }
+    }
+
+    fn check_embedded(&self) -> Result<(), Status> {
+        if self.context.is_embedded {
+            Ok(())
+        } else {
+            Err(Status::failed_precondition(
+                "only pumps without PD accept this call; in this cluster, timestamps and schema come from PD and TiKV",
+            ))
+        }
+    }
+}
+
+/// The settings that a client needs to judge the metrics of the store.
+fn limits(settings: &Settings) -> Vec<(String, u64)> {
+    let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+    let limits = [
+        ("retention_ms", Some(millis(settings.retention))),
+        ("retention_limit_ms", settings.retention_limit.map(millis)),
+        ("min_free_bytes", Some(settings.min_free_bytes)),
+    ];
+    limits.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
+}
+
+#[tonic::async_trait]
+impl Service for StoreService {
+    async fn hello(
+        &self,
+        request: Request<wire::HelloRequest>,
+    ) -> Result<Response<wire::HelloResponse>, Status> {
+        self.check_cluster(request.into_inner().cluster_id)?;
+        let store = &self.context.store;
+        Ok(Response::new(wire::HelloResponse {
+            cluster_id: self.context.cluster.0,
+            node_id: self.context.node.id().to_string(),
+            store_uuid: store.uuid().0.to_vec().into(),
+            incarnation: store.incarnation(),
+            protocol: PROTOCOL_VERSION,
+            features: FEATURES.map(str::to_owned).to_vec(),
+            watermark: store.watermark().raw(),
+            safe_point: self.context.history.safe_point().raw(),
+            state: self.context.node.state().to_string(),
+            registration_ts: self.context.registration_ts().raw(),
+            captured_after: store.captured_after().map(|after| after.raw()),
+        }))
+    }
+
+    type ScanStream = Responses<wire::ScanResponse>;
+
+    async fn scan(&self, request: Request<wire::ScanRequest>) -> Result<Response<Self::ScanStream>, Status> {
+        let request = request.into_inner();
+        self.check_cluster(request.cluster_id)?;
+        let own_uuid = self.context.store.uuid();
+        if !request.store_uuid.is_empty() && request.store_uuid != own_uuid.0[..] {
+            return Err(status::wrong_store(&request.store_uuid, own_uuid));
+        }
+        let scan = ScanStream::new(self.context.clone(), &request)?;
+        let responses = try_unfold(scan, |mut scan| async move {
+            Ok::<_, Status>(scan.next().await?.map(|response| (response, scan)))
+        });
+        Ok(Response::new(Box::pin(responses)))
+    }
+
+    async fn duplicates(
+        &self,
+        request: Request<wire::DuplicatesRequest>,
+    ) -> Result<Response<wire::DuplicatesResponse>, Status> {
+        let request = request.into_inner();
+        self.check_cluster(request.cluster_id)?;
+        let (index, range) = (self.context.history.index().clone(), request.range.unwrap_or_default().into());
+        let ranges = reader::run_blocking(move || possible_duplicates(&index, range))
+            .await
+            .map_err(|e| e.into_status())?;
+        let ranges = ranges.into_iter().map(Into::into).collect();
+        Ok(Response::new(wire::DuplicatesResponse { ranges }))
+    }
+
+    type SchemaStream = Responses<wire::SchemaResponse>;
+
+    async fn schema(
+        &self,
+        request: Request<wire::SchemaRequest>,
+    ) -> Result<Response<Self::SchemaStream>, Status> {
+        let request = request.into_inner();
+        self.check_cluster(request.cluster_id)?;
+        let responses = schema::read(&self.context, &request).await?;
+        Ok(Response::new(Box::pin(stream::iter(responses.into_iter().map(Ok)))))
+    }
+
+    async fn stats(
+        &self,
+        request: Request<wire::StatsRequest>,
+    ) -> Result<Response<wire::StatsResponse>, Status> {
+        self.check_cluster(request.into_inner().cluster_id)?;
+        let history = self.context.history.clone();
+        let limits = limits(&self.context.settings);
+        let response = reader::run_blocking(move || {
+            let (store, snapshot) = (history.store(), history.snapshot());
+            let unresolved = store.unresolved(MAX_LISTED_UNRESOLVED);
+            let mut pending_start_ts: Vec<u64> = unresolved.iter().map(|p| p.start_ts.raw()).collect();
+            pending_start_ts.sort_unstable();
+            wire::StatsResponse {
+                watermark: store.watermark().raw(),
+                safe_point: snapshot.safe_point().raw(),
+                pending: store.unresolved_count() as u64,
+                oldest_pending_ts: pending_start_ts.first().copied().unwrap_or(0),
+                pending_start_ts,
+                gaps: snapshot.gaps().iter().map(wire::GapInfo::from).collect(),
+                schema_version: store.schema_version().0,
+                max_commit_ts: store.max_commit_ts().raw(),
+                poisoned: store.poison_reason().unwrap_or_default(),
+                numbers: store.metrics().into_iter().chain(limits).collect(),
+            }
+        })
+        .await
+        .map_err(|e| e.into_status())?;
+        Ok(Response::new(response))
+    }
+
+    async fn put_schema(
+        &self,
+        request: Request<wire::PutSchemaRequest>,
+    ) -> Result<Response<wire::PutSchemaResponse>, Status> {
+        let request = request.into_inner();
+        self.check_cluster(request.cluster_id)?;
+        self.check_embedded()?;
+        let entries = request
+            .objects
+            .iter()
+            .map(schema::encode_entry)
+            .collect::<Result<Vec<_>, _>>()
+            .map_err(Status::invalid_argument)?;
+        let (store, complete) = (self.context.store.clone(), SchemaVersion(request.complete_version));
+        reader::run_blocking(move || store.put_schema(entries, complete))
+            .await
+            .map_err(|e| e.into_status())?
+            .map_err(|e| status::from_store_error(&e))?;
+        self.context.schema.notify_readers(&self.context.store);
+        Ok(Response::new(wire::PutSchemaResponse {}))
+    }
+
+    async fn tso(&self, request: Request<wire::TsoRequest>) -> Result<Response<wire::TsoResponse>, Status> {
+        let request = request.into_inner();
+        self.check_cluster(request.cluster_id)?;
+        self.check_embedded()?;
+        let Some(oracle) = self.context.time.embedded() else {
+            return Err(Status::failed_precondition(
+                "this pump is not the cluster's oracle; ask the pump that is",
+            ));
+        };
+        let count = request.count.max(1);
+        match oracle.allocate(count).await {
+            Ok(last_ts) => Ok(Response::new(wire::TsoResponse { last: last_ts.raw(), count })),
+            Err(error @ crate::membership::oracle::OracleError::TooMany(_)) => {
+                Err(Status::invalid_argument(error.to_string()))
+            }
+            Err(error) => Err(Status::unavailable(error.to_string())),
+        }
+    }
+}

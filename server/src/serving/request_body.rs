@@ -1,0 +1,233 @@
+//! Reads gRPC requests within the memory budget.
+//!
+//! Every message starts with its length. A message of 16 KiB or more needs a permit, and the client must send the first
+//! 16 KiB before it gets one. So a client cannot reserve memory just by sending a length prefix. While a request waits
+//! for its permit, HTTP/2 flow control stops the client. Smaller messages need no permit.
+
+use std::hint::black_box;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use futures::future::poll_fn;
+use hyper::body::{Body, Frame};
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
+use tonic::Status;
+
+use crate::serving::budget::{Budget, Client, RequestPermit};
+
+/// The maximum size of a request after decompression. Only drainers compress requests, and theirs are tiny.
+pub(crate) const MAX_DECOMPRESSED: usize = 16 << 20;
+/// The highest compression ratio that Deflate can reach.
+const MAX_DEFLATE_RATIO: u64 = 1032;
+/// The size of a message's prefix: a flag and the length, big-endian.
+const PREFIX_BYTES: usize = 5;
+/// Smaller messages need no permit.
+const MIN_PERMIT_BYTES: usize = 16 << 10;
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// A request is refused after more than this many consecutive checks without new data, if others wait for memory.
+const MAX_CHECKS_WITHOUT_DATA: u32 = 2;
+/// A request that is still incomplete after more than this many checks is refused, if others wait for memory. TiDB
+/// gives up after 15 s.
+const MAX_CHECKS: u32 = 10;
+
+type Error = Box<dyn std::error::Error + Send + Sync>;
+
+/// The body of a request that consists of one message.
+pub(crate) struct RequestBody<B> {
+    first_bytes: Option<Bytes>,
+    body: B,
+    /// How many bytes of the message are still to come. Anything after them is ignored.
+    remaining: usize,
+    arrival: Option<ArrivalCheck>,
+}
+
+impl<B: Body<Data = Bytes, Error: Into<Error>> + Unpin> RequestBody<B> {
+    /// Reads the start of a message. If the message needs a permit, waits for it.
+    pub(crate) async fn open(
+        mut body: B,
+        budget: &Budget,
+        client: &Client,
+    ) -> Result<(Self, Option<RequestPermit>), Error> {
+        let mut first_bytes = next_data(&mut body).await?.unwrap_or_default();
+        if !has_enough_for_permit(&first_bytes) {
+            let mut joined = BytesMut::from(first_bytes);
+            while !has_enough_for_permit(&joined)
+                && let Some(data) = next_data(&mut body).await?
+            {
+                joined.extend_from_slice(&data);
+            }
+            first_bytes = joined.freeze();
+        }
+        let Some((is_compressed, length)) = decode_prefix(&first_bytes) else {
+            // The request ends within the prefix. The gRPC service returns an error for it.
+            let body = RequestBody { first_bytes: Some(first_bytes), body, remaining: 0, arrival: None };
+            return Ok((body, None));
+        };
+        let size = length as u64;
+        let decompressed =
+            if is_compressed { (size * MAX_DEFLATE_RATIO).min(MAX_DECOMPRESSED as u64) } else { 0 };
+        let needed_bytes = size + decompressed;
+        let permit = if needed_bytes < MIN_PERMIT_BYTES as u64 {
+            None
+        } else {
+            let permit = budget.reserve(client, needed_bytes).await;
+            Some(permit.ok_or_else(|| Status::unavailable("the pump is shutting down"))?)
+        };
+        // The gRPC service allocates the announced length. If that failed, the process would abort. So check here whether the allocation is possible.
+        if black_box(Vec::<u8>::new()).try_reserve_exact(length).is_err() {
+            let text = format!("there is no memory for a request of {length} bytes");
+            return Err(Status::resource_exhausted(text).into());
+        }
+        first_bytes.truncate(PREFIX_BYTES + length);
+        let remaining = PREFIX_BYTES + length - first_bytes.len();
+        let arrival = permit.clone().map(|permit| ArrivalCheck::new(permit, CHECK_INTERVAL));
+        Ok((RequestBody { first_bytes: Some(first_bytes), body, remaining, arrival }, permit))
+    }
+}
+
+async fn next_data<B>(body: &mut B) -> Result<Option<Bytes>, Error>
+where
+    B: Body<Data = Bytes, Error: Into<Error>> + Unpin,
+{
+    let frame = poll_fn(|cx| Pin::new(&mut *body).poll_frame(cx)).await;
+    // Frames without data are trailers, which come at the end.
+    Ok(frame.transpose().map_err(Into::into)?.and_then(|frame| frame.into_data().ok()))
+}
+
+/// Returns whether the message is compressed, and its length.
+fn decode_prefix(first_bytes: &[u8]) -> Option<(bool, usize)> {
+    let [flag, a, b, c, d] = *first_bytes.first_chunk::<PREFIX_BYTES>()?;
+    Some((flag == 1, u32::from_be_bytes([a, b, c, d]) as usize))
+}
+
+/// Whether enough has arrived to ask for a permit: the first 16 KiB, or the whole message if it is smaller.
+fn has_enough_for_permit(first_bytes: &[u8]) -> bool {
+    decode_prefix(first_bytes)
+        .is_some_and(|(_, length)| first_bytes.len() >= (PREFIX_BYTES + length).min(MIN_PERMIT_BYTES))
+}
+
+impl<B: Body<Data = Bytes, Error: Into<Error>> + Unpin> Body for RequestBody<B> {
+    type Data = Bytes;
+    type Error = Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Error>>> {
+        let this = &mut *self;
+        if let Some(first_bytes) = this.first_bytes.take() {
+            return Poll::Ready(Some(Ok(Frame::data(first_bytes))));
+        }
+        let frame = Pin::new(&mut this.body).poll_frame(cx);
+        if let Some(arrival) = &mut this.arrival
+            && arrival.is_too_slow(cx, frame.is_ready())
+        {
+            let text = "the request arrived too slowly while others waited for memory; send it again";
+            return Poll::Ready(Some(Err(Status::unknown(text).into())));
+        }
+        let remaining = &mut this.remaining;
+        let truncate_to_message = |mut data: Bytes| {
+            data.truncate(*remaining);
+            *remaining -= data.len();
+            data
+        };
+        frame.map(|frame| frame.map(|frame| Ok(frame.map_err(Into::into)?.map_data(truncate_to_message))))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.first_bytes.is_none() && self.body.is_end_stream()
+    }
+}
+
+/// Checks every second how fast a large message arrives.
+struct ArrivalCheck {
+    permit: RequestPermit,
+    timer: Interval,
+    checks: u32,
+    checks_without_data: u32,
+}
+
+impl ArrivalCheck {
+    fn new(permit: RequestPermit, interval: Duration) -> Self {
+        let mut timer = interval_at(Instant::now() + interval, interval);
+        timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        ArrivalCheck { permit, timer, checks: 0, checks_without_data: 0 }
+    }
+
+    /// Runs the checks that are due. Returns whether the request is too slow while others wait for memory. `has_data`: data has just arrived.
+    fn is_too_slow(&mut self, cx: &mut Context<'_>, has_data: bool) -> bool {
+        if has_data {
+            self.checks_without_data = 0;
+        }
+        while self.timer.poll_tick(cx).is_ready() {
+            self.checks += 1;
+            self.checks_without_data += 1;
+            if (self.checks_without_data > MAX_CHECKS_WITHOUT_DATA || self.checks > MAX_CHECKS)
+                && self.permit.is_contended()
+            {
+                return true;
+            }
+        }
+        false
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+    use tokio::time::timeout;
+
+    use super::*;
+
+    const SHORT: Duration = Duration::from_millis(5);
+
+    /// Whether the request is given up soon. `has_data`: data arrives all the time.
+    async fn is_refused(arrival: &mut ArrivalCheck, has_data: bool) -> bool {
+        let slow =
+            poll_fn(|cx| if arrival.is_too_slow(cx, has_data) { Poll::Ready(()) } else { Poll::Pending });
+        timeout(SHORT * (MAX_CHECKS + 10), slow).await.is_ok()
+    }
+
+    #[tokio::test]
+    async fn a_slow_request_is_refused_only_while_others_wait() {
+        let (budget, client) = (Budget::new(100), Client::default());
+        let permit = budget.reserve(&client, 1000).await.unwrap();
+        let mut arrival = ArrivalCheck::new(permit, SHORT);
+        assert!(!is_refused(&mut arrival, false).await, "nobody waits");
+        let mut other = std::pin::pin!(budget.reserve(&client, 1000));
+        assert!((&mut other).now_or_never().is_none());
+        assert!(is_refused(&mut arrival, true).await);
+        drop(arrival);
+        assert!(other.await.is_some());
+    }
+
+    #[tokio::test]
+    async fn split_starts_are_joined_and_trailing_bytes_ignored() {
+        let open = |pieces: &[&[u8]]| {
+            let pieces: Vec<_> =
+                pieces.iter().map(|piece| Ok::<_, axum::Error>(Bytes::copy_from_slice(piece))).collect();
+            let body = axum::body::Body::from_stream(futures::stream::iter(pieces));
+            async move {
+                let opened = RequestBody::open(body, &Budget::new(1 << 20), &Client::default()).await;
+                let (body, permit) = opened.unwrap();
+                let data = axum::body::to_bytes(axum::body::Body::new(body), usize::MAX).await.unwrap();
+                (data, permit.is_some())
+            }
+        };
+        assert_eq!(
+            open(&[&[0, 0], &[0, 0, 3], b"ab", b"cde"]).await,
+            (Bytes::from("\0\0\0\0\x03abc"), false)
+        );
+        assert_eq!(open(&[&[0, 0]]).await, (Bytes::from("\0\0"), false));
+        assert_eq!(open(&[]).await, (Bytes::new(), false));
+        let large = vec![7; 5 * MIN_PERMIT_BYTES];
+        let length = u32::try_from(4 * MIN_PERMIT_BYTES).unwrap().to_be_bytes();
+        let (data, permit) =
+            open(&[&[0], &length, &large[..MIN_PERMIT_BYTES], &large[MIN_PERMIT_BYTES..]]).await;
+        assert_eq!(data[PREFIX_BYTES..], large[..4 * MIN_PERMIT_BYTES]);
+        assert!(permit);
+    }
+}

@@ -1,0 +1,295 @@
+//! Serves gRPC and HTTP on one port.
+//!
+//! Connections are distributed over several threads, each with its own runtime, so a single request needs no
+//! cross-thread wake-up. Only whole batches of writes go to the store's thread and back (see [`crate::writing::store_writer`]).
+
+use std::net::TcpStream as StdTcp;
+use std::os::unix::net::UnixStream as StdUnix;
+use std::pin::pin;
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use binlog_cli::tls::{Connection, Handshake};
+use hyper::service::{Service as _, service_fn};
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::server::conn::auto;
+use rustix::net::sockopt;
+use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+use tonic::transport::server::Connected as _;
+
+use crate::context::SharedContext;
+use crate::error::Error;
+use crate::serving::connection_slots::{ConnectionSlot, ConnectionSlots};
+use crate::serving::request_dispatcher::RequestDispatcher;
+use crate::writing::store_writer::StoreWriter;
+
+/// The HTTP/2 flow-control window of one stream. It is small, because each request that waits for memory buffers this
+/// much. It still allows 128 MB/s at a round-trip time of 1 ms.
+const STREAM_WINDOW: u32 = 128 << 10;
+/// The HTTP/2 flow-control window of one connection. As large as possible, so that waiting requests do not block
+/// others.
+const CONNECTION_WINDOW: u32 = (1 << 31) - 1;
+/// The most open requests on one connection. Each takes memory. A TiDB in which more sessions commit at once queues
+/// their requests.
+const MAX_STREAMS: u32 = 4096;
+
+/// TCP keepalive detects clients that vanish without closing the connection. Detection takes 80 s, or, with
+/// unacknowledged data, until the kernel stops retransmitting. A slow reader stays connected. HTTP/2 pings would also
+/// work, but they cost a clock read per frame.
+const KEEPALIVE_IDLE: Duration = Duration::from_secs(60);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
+const KEEPALIVE_PROBES: u32 = 4;
+
+/// How long the graceful shutdown of an idle connection may take.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// An accepted connection before its handshake.
+#[derive(Debug)]
+enum AcceptedSocket {
+    Tcp(StdTcp),
+    /// Without TLS, because only users of this machine can connect.
+    Unix(StdUnix),
+}
+
+type NewConnection = (AcceptedSocket, Arc<ConnectionSlot>);
+
+/// The threads that serve connections.
+#[derive(Debug)]
+pub(crate) struct Services {
+    /// For each thread, a receiver that gets a message when the thread has ended.
+    thread_ends: Vec<oneshot::Receiver<()>>,
+}
+
+/// Accepts connections and distributes them over the threads.
+#[derive(Debug)]
+pub(crate) struct Acceptor {
+    listener: TcpListener,
+    /// A unix socket, if one is configured.
+    socket: Option<UnixListener>,
+    threads: Vec<mpsc::UnboundedSender<NewConnection>>,
+    slots: ConnectionSlots,
+}
+
+impl Services {
+    /// Starts the threads. They end after `stop` is cancelled and their requests are answered.
+    ///
+    /// # Errors
+    /// When a thread or runtime cannot be created, or the TLS files cannot be used.
+    pub(crate) fn start(
+        context: &SharedContext,
+        listener: TcpListener,
+        socket: Option<UnixListener>,
+    ) -> Result<(Self, Acceptor), Error> {
+        let handshake = Handshake::new(&context.settings.security)?;
+        let (mut thread_ends, mut threads) = (Vec::new(), Vec::new());
+        for index in 0..context.settings.service_threads {
+            let (connections, end) = start_thread(index, context.clone(), handshake.clone())?;
+            threads.push(connections);
+            thread_ends.push(end);
+        }
+        Ok((Services { thread_ends }, Acceptor { listener, socket, threads, slots: ConnectionSlots::new() }))
+    }
+
+    /// Waits until the threads have ended. False if some still serve after `deadline`.
+    pub(crate) async fn wait(self, deadline: Duration) -> bool {
+        timeout(deadline, futures::future::join_all(self.thread_ends)).await.is_ok()
+    }
+}
+
+impl Acceptor {
+    /// Accepts connections until `stop`.
+    pub(crate) async fn run(mut self, stop: CancellationToken) {
+        let mut threads = self.threads.iter().cycle();
+        loop {
+            let stream = tokio::select! {
+                () = stop.cancelled() => return,
+                accepted = self.listener.accept() => accepted.and_then(|(stream, _)| {
+                    stream.set_nodelay(true)?;
+                    enable_keepalive(&stream)?;
+                    stream.into_std().map(AcceptedSocket::Tcp)
+                }),
+                accepted = accept_unix(self.socket.as_ref()) => accepted.map(AcceptedSocket::Unix),
+            };
+            match stream {
+                Ok(stream) => {
+                    let slot = stop.run_until_cancelled(self.slots.take()).await.flatten();
+                    if let (Some(slot), Some(thread)) = (slot, threads.next()) {
+                        // If the thread has ended, this closes the connection.
+                        let _ = thread.send((stream, slot));
+                    }
+                }
+                Err(error) => {
+                    // Most likely, too many files are open. Wait until other connections have ended.
+                    tracing::warn!(%error, "cannot accept a connection; trying again");
+                    tokio::time::sleep(Duration::from_millis(50)).await;
+                }
+            }
+        }
+    }
+}
+
+/// Makes the operating system check whether the client of an idle connection still exists.
+fn enable_keepalive(stream: &TcpStream) -> std::io::Result<()> {
+    sockopt::set_socket_keepalive(stream, true)?;
+    sockopt::set_tcp_keepidle(stream, KEEPALIVE_IDLE)?;
+    sockopt::set_tcp_keepintvl(stream, KEEPALIVE_INTERVAL)?;
+    Ok(sockopt::set_tcp_keepcnt(stream, KEEPALIVE_PROBES)?)
+}
+
+async fn accept_unix(socket: Option<&UnixListener>) -> std::io::Result<StdUnix> {
+    match socket {
+        Some(socket) => socket.accept().await?.0.into_std(),
+        None => std::future::pending().await,
+    }
+}
+
+type ThreadHandles = (mpsc::UnboundedSender<NewConnection>, oneshot::Receiver<()>);
+
+fn start_thread(index: usize, context: SharedContext, handshake: Handshake) -> Result<ThreadHandles, Error> {
+    let (connections, incoming) = mpsc::unbounded_channel();
+    let (end_sender, end) = oneshot::channel();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(Error::system("start the runtime of a service thread"))?;
+    context.metrics.runtime.add_runtime(runtime.handle().clone());
+    let serve = move || {
+        runtime.block_on(serve(context, handshake, incoming));
+        let _ = end_sender.send(());
+        // Do not wait for disk reads that are still running.
+        runtime.shutdown_background();
+    };
+    thread::Builder::new()
+        .name(format!("serve-{index}"))
+        .spawn(serve)
+        .map_err(Error::system("start a service thread"))?;
+    Ok((connections, end))
+}
+
+async fn serve(
+    context: SharedContext,
+    handshake: Handshake,
+    incoming: mpsc::UnboundedReceiver<NewConnection>,
+) {
+    let stop = context.stop.clone();
+    let writer = StoreWriter::new();
+    let writer_stop = CancellationToken::new();
+    let writer_task = tokio::spawn(writer.clone().run(context.store.clone(), writer_stop.clone()));
+    serve_connections(handshake, incoming, RequestDispatcher::new(context, writer), stop).await;
+    writer_stop.cancel();
+    // The writer ends when the store has answered all writes.
+    let _ = writer_task.await;
+}
+
+/// Serves connections until `stop`, then finishes their open requests. Each connection has its own task, so a slow handshake does not delay others.
+async fn serve_connections(
+    handshake: Handshake,
+    mut incoming: mpsc::UnboundedReceiver<NewConnection>,
+    dispatcher: RequestDispatcher,
+    stop: CancellationToken,
+) {
+    let http = http_server();
+    let mut connections = JoinSet::new();
+    loop {
+        tokio::select! {
+            () = stop.cancelled() => break,
+            Some(_) = connections.join_next() => {}
+            accepted = incoming.recv() => {
+                let Some((accepted, slot)) = accepted else { break };
+                let (http, handshake, dispatcher, stop) = (http.clone(), handshake.clone(), dispatcher.clone(), stop.clone());
+                connections.spawn(async move {
+                    let result = tokio::select! {
+                        () = stop.cancelled() => return,
+                        () = slot.wait_to_close() => return,
+                        result = finish_handshake(&handshake, accepted) => result,
+                    };
+                    match result {
+                        Ok(connection) => serve_connection(&http, connection, dispatcher, &slot, &stop).await,
+                        Err(error) => tracing::warn!(error, "refused a connection"),
+                    }
+                });
+            }
+        }
+    }
+    while connections.join_next().await.is_some() {}
+}
+
+async fn finish_handshake(handshake: &Handshake, accepted: AcceptedSocket) -> Result<Connection, String> {
+    match accepted {
+        AcceptedSocket::Tcp(stream) => {
+            handshake.accept(TcpStream::from_std(stream).map_err(|e| e.to_string())?).await
+        }
+        AcceptedSocket::Unix(stream) => {
+            UnixStream::from_std(stream).map(Connection::Unix).map_err(|e| e.to_string())
+        }
+    }
+}
+
+async fn serve_connection(
+    http: &HttpServer,
+    connection: Connection,
+    dispatcher: RequestDispatcher,
+    slot: &ConnectionSlot,
+    stop: &CancellationToken,
+) {
+    let dispatcher = dispatcher.for_caller(connection.connect_info());
+    let service = service_fn(move |request| {
+        slot.record_request();
+        dispatcher.call(request)
+    });
+    let mut serving = pin!(http.serve_connection(TokioIo::new(connection), service));
+    let result = tokio::select! {
+        // Finish open requests first.
+        biased;
+        result = &mut serving => result,
+        () = slot.wait_to_close() => {
+            serving.as_mut().graceful_shutdown();
+            match timeout(CLOSE_TIMEOUT, &mut serving).await {
+                Ok(result) => result,
+                // A request arrived in the meantime.
+                Err(_) if slot.has_sent_request() => serving.await,
+                Err(_) => return,
+            }
+        }
+        () = stop.cancelled() => {
+            serving.as_mut().graceful_shutdown();
+            serving.await
+        }
+    };
+    if let Err(error) = result {
+        tracing::debug!(error = with_causes(error.as_ref()), "a connection ended with an error");
+    }
+}
+
+type HttpServer = auto::Builder<TokioExecutor>;
+
+/// Returns the HTTP/1 and HTTP/2 settings for connections.
+fn http_server() -> HttpServer {
+    let mut http = auto::Builder::new(TokioExecutor::new());
+    http.http1().timer(TokioTimer::new());
+    http.http2()
+        .timer(TokioTimer::new())
+        .initial_stream_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(CONNECTION_WINDOW)
+        // grpc-go does not send this header, either.
+        .auto_date_header(false)
+        .max_concurrent_streams(MAX_STREAMS);
+    http
+}
+
+/// An error's text with all its causes. The transport's own text is only "transport error".
+pub(crate) fn with_causes(error: &dyn std::error::Error) -> String {
+    let mut text = error.to_string();
+    let mut cause = error.source();
+    while let Some(inner) = cause {
+        text.push_str(": ");
+        text.push_str(&inner.to_string());
+        cause = inner.source();
+    }
+    text
+}

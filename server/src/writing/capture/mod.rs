@@ -1,0 +1,138 @@
+//! Fills the store from TiKV's change feed. The crate `binlog-capture` makes the records.
+
+mod safe_point;
+pub(crate) mod settings;
+pub(crate) mod start;
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use binlog_capture::{BatchWriter, Capture, MemoryLimit, everything};
+use binlog_cluster::{NodeState, PdClient};
+use binlog_types::{CommitTs, Range, utc};
+use tokio::time::{Instant, sleep, timeout};
+
+use self::safe_point::SafePoint;
+use self::settings::CaptureSettings;
+use crate::context::SharedContext;
+use crate::retention::run_time;
+
+const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(5);
+/// A capture that has not advanced for this long counts as stalled.
+const STALL_TIME: Duration = Duration::from_secs(30);
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Why the capture has to begin again.
+#[derive(Debug, thiserror::Error)]
+enum Failure {
+    #[error(transparent)]
+    Capture(#[from] binlog_capture::Error),
+    #[error("cannot make TiKV keep old versions: {0}")]
+    SafePoint(#[from] binlog_cluster::Error),
+    #[error("TiKV's GC has passed the capture")]
+    PassedByGc,
+    #[error("{0}")]
+    DiskFull(String),
+}
+
+/// Captures until the pump stops. This blocks its thread.
+///
+/// After a failure, the capture begins again at the watermark. The pump keeps serving the records that it has.
+pub(crate) async fn run(context: SharedContext, pd: PdClient, settings: CaptureSettings) {
+    let mut safe_point = SafePoint::new(pd.clone(), context.node.id(), settings.gc_ttl);
+    let keep_capturing = async {
+        loop {
+            let Err(failure) = capture(&context, &pd, &mut safe_point).await;
+            tracing::error!(error = %failure, watermark = %context.store.watermark(), "the capture has failed; it begins again at the watermark");
+            context.metrics.store_errors.with_label_values(&["capture"]).inc();
+            *context.capture_problem.lock() = Some(failure.to_string());
+            sleep(PAUSE_AFTER_FAILURE).await;
+        }
+    };
+    context.stop.run_until_cancelled(keep_capturing).await;
+    // A paused pump will return, so its safe point stays until it expires.
+    if context.node.state() == NodeState::Closing
+        && !matches!(timeout(RELEASE_TIMEOUT, safe_point.release()).await, Ok(Ok(())))
+    {
+        tracing::warn!(
+            "cannot remove this pump's safe point from PD; TiKV keeps old versions until it expires"
+        );
+    }
+}
+
+async fn capture(
+    context: &SharedContext,
+    pd: &PdClient,
+    safe_point: &mut SafePoint,
+) -> Result<Infallible, Failure> {
+    let store = &context.store;
+    let after = start_position(context, safe_point).await?;
+    check_disk(context)?;
+    let rollback_after = context.settings.rollback_after;
+    let snapshot = Capture::read_schema(pd, after, rollback_after).await?;
+    if safe_point.renew(store.stored_watermark(), after).await? > after {
+        return Err(Failure::PassedByGc);
+    }
+    let mut writer = BatchWriter::begin(store.clone(), &snapshot)?;
+    context.schema.notify_readers(store);
+    let limit = MemoryLimit::new(context.settings.data_dir.clone());
+    let mut capture = Capture::new(pd.clone(), &snapshot, everything(), limit)?
+        .with_rollback_after(rollback_after)
+        .continuing(store.clone());
+    drop(snapshot);
+    tracing::info!(%after, time = utc(after.ts()), "capturing the changes from TiKV");
+    let mut advanced_at = Instant::now();
+    loop {
+        let batch = timeout(STALL_TIME, capture.next()).await.ok().transpose()?;
+        let position = writer.complete_through();
+        if safe_point.is_due() || !safe_point.is_in_force() {
+            // After a crash, the pump captures again from the stored watermark.
+            match safe_point.renew(store.stored_watermark(), position).await {
+                Ok(oldest) if oldest > position => return Err(Failure::PassedByGc),
+                Ok(_) => {}
+                Err(error) if safe_point.is_in_force() => {
+                    tracing::warn!(%error, "cannot renew the safe point at PD; trying again")
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+        check_disk(context)?;
+        if let Some(batch) = batch {
+            let changes_schema =
+                !batch.schema_objects.is_empty() || batch.schema_version > store.schema_version();
+            // TiKV may tell of a jump of PD's time before PD does.
+            run_time::record_timestamp(context, batch.complete_through.ts()).await;
+            writer.write(batch)?;
+            if changes_schema {
+                context.schema.notify_readers(store);
+            }
+            if writer.complete_through() > position {
+                *context.capture_problem.lock() = None;
+            }
+            advanced_at = Instant::now();
+        } else {
+            let (waits_for, seconds) = (capture.waits_for(), advanced_at.elapsed().as_secs());
+            tracing::warn!(seconds, watermark = %position, waits_for, "the capture does not advance");
+            *context.capture_problem.lock() = Some(format!("it waits for {waits_for}"));
+        }
+    }
+}
+
+/// Returns the watermark if TiKV still has all later versions. Otherwise returns a later position, which leaves a gap.
+async fn start_position(context: &SharedContext, safe_point: &mut SafePoint) -> Result<CommitTs, Failure> {
+    let watermark = context.store.watermark();
+    let oldest = safe_point.renew(context.store.stored_watermark(), watermark).await?;
+    if oldest <= watermark {
+        return Ok(watermark);
+    }
+    let gap = Range { after: watermark, through: safe_point.restart_position(oldest).await? };
+    tracing::error!(
+        %gap, from = utc(gap.after.ts()), to = utc(gap.through.ts()),
+        "TiKV has deleted changes before this pump captured them, so the pump records a gap. Unless another pump has them, drainers stop there, and need a new copy of the data"
+    );
+    Ok(gap.through)
+}
+
+fn check_disk(context: &SharedContext) -> Result<(), Failure> {
+    context.disk.shortage().map_or(Ok(()), |shortage| Err(Failure::DiskFull(shortage.to_string())))
+}

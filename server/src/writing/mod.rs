@@ -1,0 +1,10 @@
+//! How changes get into the store, and when they are final. Binlogs come through `store_writer`, and TiKV's changes through
+//! `capture`. The `resolver` and `timestamps` let the watermark advance.
+
+pub(crate) mod capture;
+pub(crate) mod indexer;
+pub(crate) mod resolver;
+pub(crate) mod schema_follower;
+pub(crate) mod store_writer;
+pub(crate) mod timestamps;
+pub(crate) mod watermark;
