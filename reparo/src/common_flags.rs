@@ -4,10 +4,10 @@
 use std::path::PathBuf;
 
 use binlog_range::NamedSources;
+use binlog_recovery::Error;
 use binlog_types::{Ts, with_date};
 use toml::{Table, Value};
 
-use crate::error::Error;
 use crate::flag_values::{MYSQL_PORT, invalid, time_zone};
 use crate::flags::{REGISTRY, TIKV};
 

@@ -9,6 +9,7 @@ use binlog_range::{
     Bounds, BoundsSettings, ClusterAccess, FileDecoding, RangeSettings, Renames, RequiredNames, RunningPumps,
     Source,
 };
+use binlog_recovery::{Condition, DestinationSettings, Error, Format, MemoryLimits, TransactionId};
 use binlog_sink::{Destination, MySqlDestination};
 use binlog_types::{TlsConfig, parse_zone};
 use jiff::tz::TimeZone;
@@ -16,13 +17,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use toml::Value;
 
-use crate::condition::Condition;
-use crate::error::Error;
 use crate::flags::{REGISTRY, TIKV};
-use crate::net_changes::MemoryLimits;
-use crate::restore::settings::DestinationSettings;
-use crate::text::Format;
-use crate::transaction_id::TransactionId;
 
 /// The environment variable with the password of `[dest-db]`.
 pub(crate) const PASSWORD_VARIABLE: &str = "Reparo_DEST_DB_PASSWORD";

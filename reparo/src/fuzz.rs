@@ -1,7 +1,7 @@
 //! The fuzz targets for reparo's configuration and its command lines.
 
 #[path = "../../fuzz/drive.rs"]
-pub(crate) mod drive;
+mod drive;
 
 use std::ffi::OsString;
 
@@ -12,12 +12,6 @@ use crate::settings::Task;
 
 /// A time in the year 2026.
 const NOW: Ts = Ts::new(471_404_056_896_339_968);
-
-/// A row of a table, for the targets of other modules. Tabs separate the values, and an empty one is NULL.
-pub(crate) fn row_of(data: &[u8]) -> Vec<Option<String>> {
-    let text = String::from_utf8_lossy(data);
-    text.split('\t').map(|value| (!value.is_empty()).then(|| value.to_owned())).collect()
-}
 
 fn configuration(data: &[u8]) {
     drive::with_file("reparo.toml", data, |dir| {

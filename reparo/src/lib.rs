@@ -16,84 +16,38 @@
 //! - [`window`]: what can be restored.
 //! - [`drill`]: rehearse a restore.
 
-mod action_log;
-mod activity;
-mod advice;
-mod backup;
-mod change_filter;
-mod change_output;
-mod chart;
+mod backup_flags;
 mod command;
 mod common_flags;
-mod condition;
-mod counts;
-mod diff;
-mod drill;
-mod error;
+mod drill_flags;
 mod flag_values;
 mod flags;
-mod flashback;
 #[cfg(test)]
 mod fuzz;
-mod interval;
-mod kept_versions;
-mod live;
-mod load;
-mod look;
-mod masks;
-mod net_changes;
 mod process;
 mod programs;
-mod progress_bar;
-mod prove;
-mod read_events;
 mod report_json;
 mod report_output;
-mod restore;
-mod row_text;
 mod run_options;
 mod settings;
-mod summary;
-mod table_copy;
-mod text;
-mod transaction_id;
-mod undo;
-mod window;
+mod table_copy_flags;
+mod undo_flags;
+mod window_settings;
 
-#[doc(hidden)]
-pub mod internals;
-
-pub use action_log::{ActionsSettings, actions};
-pub use activity::{Activity, ActivitySettings, DdlSummary, TransactionSummary, activity, deletes_rows};
-pub use advice::source_arguments;
-pub use backup::{BackupReport, BackupSettings, backup};
+pub use binlog_recovery::{
+    ActionsSettings, Activity, ActivitySettings, BackupReport, BackupSettings, BackupToLoad, BackupWindow,
+    BoundCondition, ChangeFormat, Condition, ConditionError, Conflict, CopiedTable, Counts, DdlSummary,
+    DestinationSettings, DiffReport, DiffSettings, DrillReport, DrillSettings, Error, FollowedKey, Format,
+    LookSettings, LookSummary, Loss, MemoryLimits, Plan, ProveReport, ProveSettings, RestoreSettings,
+    RowCounts, Summary, TableChanges, TableComparison, TableCopyReport, TableCopySettings, TableDigest,
+    TransactionId, TransactionSummary, UndoBuilder, UndoError, UndoPlan, UndoReport, UndoScope, UndoSettings,
+    Window, actions, activity, advice_for_losses, backup, copy_tables, deletes_rows, diff, drill,
+    end_of_interval, find_changes, look, plan, plan_undo, plan_with_backup, prove, restore,
+    restore_with_backup, source_arguments, start_of_interval, undo, with_progress, write_undo_script,
+};
 pub use binlog_types::utc;
-pub use change_output::ChangeFormat;
 pub use command::{Command, shown_commands};
-pub use condition::{BoundCondition, Condition, ConditionError};
-pub use counts::{Counts, RowCounts};
-pub use diff::{DiffReport, DiffSettings, diff};
-pub use drill::{DrillReport, DrillSettings, drill};
-pub use error::Error;
-pub use flashback::advice_for_losses;
-pub use interval::{end_of_interval, start_of_interval};
-pub use load::{plan_with_backup, restore_with_backup};
-pub use look::{FollowedKey, LookSettings, LookSummary, find_changes, look};
-pub use net_changes::MemoryLimits;
 pub use process::main;
 pub use programs::PROGRAM;
-pub use progress_bar::with_progress;
-pub use prove::{ProveReport, ProveSettings, TableComparison, TableDigest, prove};
-pub use restore::plan::{Plan, TableChanges, plan};
-pub use restore::run::restore;
-pub use restore::settings::{BackupToLoad, DestinationSettings, RestoreSettings};
 pub use settings::{LogSettings, Task};
-pub use summary::Summary;
-pub use table_copy::{CopiedTable, TableCopyReport, TableCopySettings, copy_tables};
-pub use text::Format;
-pub use transaction_id::TransactionId;
-pub use undo::{
-    Conflict, Loss, UndoBuilder, UndoError, UndoPlan, UndoReport, UndoScope, UndoSettings, plan_undo, undo,
-    write_undo_script,
-};
-pub use window::{BackupWindow, Window, WindowSettings, window};
+pub use window_settings::{WindowSettings, window};

@@ -5,25 +5,19 @@ use std::io::Write as _;
 use std::process::ExitCode;
 
 use binlog_cli::{LogTo, error_text, init_terminal_logging, shutdown_signal, version_text};
+use binlog_recovery::{
+    ActionLog, DrillReport, Error, LookSummary, RowCounts, Summary, TableCopyReport, UndoReport,
+    advice_for_losses, allow_if_harmless, announce_flashback, bytes_text, copy_tables_with_log,
+    drill_with_log, load_and_restore, undo_with_log,
+};
 use binlog_types::{CommitTs, Range, SystemClock, Ts};
 
-use crate::action_log::ActionLog;
 use crate::command::Command;
-use crate::counts::RowCounts;
-use crate::drill::{DrillReport, drill_with_log};
-use crate::error::Error;
-use crate::flashback;
-use crate::load::load_and_restore;
-use crate::look::{LookSummary, bytes_text};
 use crate::programs::PROGRAM;
 use crate::report_json::{activity_json, check_json};
 use crate::report_output::ReportOutput;
-use crate::restore::without_stop::allow_if_harmless;
 use crate::run_options::RunOptions;
 use crate::settings::{LogSettings, Task};
-use crate::summary::Summary;
-use crate::table_copy::{TableCopyReport, copy_tables_with_log};
-use crate::undo::{UndoReport, undo_with_log};
 
 /// The tracing target for messages that belong only in the log file. The terminal filters this target out; see
 /// [`init_terminal_logging`].
@@ -56,7 +50,12 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
 
 fn run(command: Command, mut task: Task, log: &LogSettings, options: &RunOptions) -> anyhow::Result<()> {
     log.install()?;
-    init_terminal_logging(&["binlog_reparo", "binlog_range"], &log.log_level, &log.log_file, LogTo::Stderr)?;
+    init_terminal_logging(
+        &["binlog_reparo", "binlog_recovery", "binlog_range"],
+        &log.log_level,
+        &log.log_file,
+        LogTo::Stderr,
+    )?;
     tracing::info!(target: FILE_ONLY, version = version_text().lines().next().unwrap_or_default(), "Welcome to Reparo");
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     runtime.block_on(async {
@@ -71,12 +70,12 @@ fn run(command: Command, mut task: Task, log: &LogSettings, options: &RunOptions
                 writeln!(std::io::stderr(), "{report}")?;
             }
             Task::Backup(settings) => {
-                let report = Box::pin(crate::backup(settings, &SystemClock::handle(), shutdown())).await?;
+                let report = Box::pin(binlog_recovery::backup(settings, &SystemClock::handle(), shutdown())).await?;
                 writeln!(std::io::stderr(), "{report}")?;
             }
             Task::Restore(settings) => {
                 settings.check_stop()?;
-                flashback::announce(&settings.range, settings.range.bounds.through).await;
+                announce_flashback(&settings.range, settings.range.bounds.through).await;
                 let mut actions = ActionLog::new(settings.database());
                 let result = Box::pin(load_and_restore(settings, &options.dump_form, shutdown(), &mut actions)).await;
                 let summary = log_end(actions, result, restored_changes).await?;
@@ -88,12 +87,12 @@ fn run(command: Command, mut task: Task, log: &LogSettings, options: &RunOptions
                 );
             }
             Task::Undo(settings) => {
-                flashback::announce(&settings.range, Some(settings.range.bounds.after)).await;
+                announce_flashback(&settings.range, Some(settings.range.bounds.after)).await;
                 let mut actions = ActionLog::new(settings.database.as_ref());
                 let result = Box::pin(undo_with_log(settings, shutdown(), &mut actions)).await;
                 let report = log_end(actions, result, undone_changes).await?;
                 writeln!(std::io::stderr(), "{report}")?;
-                for line in flashback::advice_for_losses(&settings.range, &report.losses).await {
+                for line in advice_for_losses(&settings.range, &report.losses).await {
                     writeln!(std::io::stderr(), "{line}")?;
                 }
                 anyhow::ensure!(
@@ -102,7 +101,7 @@ fn run(command: Command, mut task: Task, log: &LogSettings, options: &RunOptions
                 );
             }
             Task::Look(settings) => {
-                let summary = crate::look(settings, shutdown()).await?;
+                let summary = binlog_recovery::look(settings, shutdown()).await?;
                 let hint = match (summary.limit_reached, summary.shown) {
                     (true, _) => "; there may be more (-limit)",
                     (false, 0) => ": no change matches",
@@ -113,17 +112,17 @@ fn run(command: Command, mut task: Task, log: &LogSettings, options: &RunOptions
             }
             Task::Activity(settings) => {
                 let mut output = ReportOutput::open(&log.format, &log.out)?;
-                let activity = crate::activity(settings, shutdown()).await?;
+                let activity = binlog_recovery::activity(settings, shutdown()).await?;
                 output.write(&activity, || activity_json(&activity))?;
                 writeln!(std::io::stderr(), "done{}", bytes_text(activity.bytes))?;
             }
             Task::Diff(settings) => {
-                let report = Box::pin(crate::diff(settings, shutdown())).await?;
+                let report = Box::pin(binlog_recovery::diff(settings, shutdown())).await?;
                 writeln!(std::io::stderr(), "{report}")?;
             }
             Task::Check(settings) => {
                 let mut output = ReportOutput::open(&log.format, &log.out)?;
-                let report = Box::pin(crate::prove(settings, shutdown())).await?;
+                let report = Box::pin(binlog_recovery::prove(settings, shutdown())).await?;
                 output.write(&report, || check_json(&report))?;
                 anyhow::ensure!(report.matches(), report.verdict());
             }

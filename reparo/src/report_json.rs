@@ -2,13 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use binlog_recovery::{
+    Activity, DdlSummary, ProveReport, RowCounts, Summary, TableComparison, TableDigest, TransactionSummary,
+};
 use binlog_types::{CommitTs, SourceGap, Ts, utc};
 use serde_json::{Value, json};
-
-use crate::activity::{Activity, DdlSummary, TransactionSummary};
-use crate::counts::RowCounts;
-use crate::prove::{ProveReport, TableComparison, TableDigest};
-use crate::summary::Summary;
 
 /// Returns what `reparo activity` has counted.
 pub(crate) fn activity_json(activity: &Activity) -> Value {

@@ -4,10 +4,8 @@ use std::fmt::Display;
 use std::io::Write;
 use std::path::Path;
 
+use binlog_recovery::{Error, open_output};
 use serde_json::Value;
-
-use crate::error::Error;
-use crate::text;
 
 /// Where a report goes, and in which form.
 pub(crate) struct ReportOutput {
@@ -25,7 +23,7 @@ impl ReportOutput {
     /// [`Error::Config`] for an unknown format, [`Error::Output`] if the file exists or cannot be created.
     pub(crate) fn open(format: &str, path: &Path) -> Result<Self, Error> {
         let is_json = is_json(format)?;
-        let (out, name) = text::open(path)?;
+        let (out, name) = open_output(path)?;
         Ok(ReportOutput { is_json, out, name })
     }
 

@@ -1,11 +1,11 @@
 //! The settings of a restore that only the program has. The library's settings cannot gain fields.
 
 use binlog_formats::backup::DumpForm;
+use binlog_recovery::Error;
 use binlog_types::ByteSize;
 use serde::Deserialize;
 use toml::Value;
 
-use crate::error::Error;
 use crate::flag_values::{invalid, read_group};
 use crate::flags::AUTO;
 

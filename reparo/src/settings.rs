@@ -5,33 +5,23 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use binlog_cli::EarlyExit;
+use binlog_recovery::{
+    ActionsSettings, ActivitySettings, BackupSettings, BackupToLoad, ChangeFormat, DestinationSettings,
+    DiffSettings, DrillSettings, Error, FollowedKey, Format, LookSettings, Masks, MemoryLimits,
+    ProveSettings, RestoreSettings, TableCopySettings, UndoSettings, parse_interval,
+};
 use binlog_types::{Ts, set_output_zone};
 use serde::Deserialize;
 use toml::Value;
 
-use crate::action_log::ActionsSettings;
-use crate::activity::{ActivitySettings, parse_interval};
-use crate::backup::{self, BackupSettings};
-use crate::change_output::ChangeFormat;
 use crate::command::Command;
 use crate::common_flags;
-use crate::diff::DiffSettings;
-use crate::drill::DrillSettings;
-use crate::error::Error;
 use crate::flag_values::{
     ChangeFlags, DestinationFlags, MemoryFlags, RangeFlags, TableFlags, invalid, read_group, time_zone,
 };
-use crate::look::{FollowedKey, LookSettings};
-use crate::masks::Masks;
-use crate::net_changes::MemoryLimits;
-use crate::prove::ProveSettings;
 use crate::report_output::is_json;
-use crate::restore::settings::{BackupToLoad, DestinationSettings, RestoreSettings};
 use crate::run_options::RunOptions;
-use crate::table_copy::{self, TableCopySettings};
-use crate::text::Format;
-use crate::undo::{self, UndoSettings};
-use crate::window::WindowSettings;
+use crate::window_settings::WindowSettings;
 
 /// A command with all its settings.
 #[derive(Debug)]
@@ -99,7 +89,7 @@ impl LogSettings {
     pub fn install(&self) -> Result<(), Error> {
         set_output_zone(time_zone(&self.time_zone)?);
         self.masks()?.install();
-        crate::text::set_csv_for_spreadsheets(self.format.trim() == "csv-excel");
+        binlog_recovery::set_csv_for_spreadsheets(self.format.trim() == "csv-excel");
         Ok(())
     }
 }
@@ -185,15 +175,15 @@ impl Task {
         let destination: DestinationFlags = read_group(values)?;
         Ok(match command {
             Command::Restore | Command::RestoreWithBackup | Command::Plan
-                if table_copy::flags::is_given(values) =>
+                if crate::table_copy_flags::is_given(values) =>
             {
                 let is_plan = command == Command::Plan;
-                let settings = table_copy::flags::settings(values, &range, &tables, &destination, env)?;
+                let settings = crate::table_copy_flags::settings(values, &range, &tables, &destination, env)?;
                 let dry_run = settings.dry_run || is_plan;
                 Task::CopyTables(Box::new(TableCopySettings { dry_run, ..settings }))
             }
             Command::Backup => {
-                let settings = backup::flags::settings(values, &range, &tables, &destination, env)?;
+                let settings = crate::backup_flags::settings(values, &range, &tables, &destination, env)?;
                 Task::Backup(Box::new(settings))
             }
             Command::Restore | Command::RestoreWithBackup | Command::Plan => {
@@ -214,7 +204,7 @@ impl Task {
                 }
             }
             Command::Undo => {
-                let settings = undo::flags::settings(values, &range, &tables, &destination, env)?;
+                let settings = crate::undo_flags::settings(values, &range, &tables, &destination, env)?;
                 Task::Undo(Box::new(settings))
             }
             Command::Look => Task::Look(look(values, &range, &tables, &destination, env)?),
@@ -231,7 +221,7 @@ impl Task {
             Command::Window => Task::Window(WindowSettings::from_values(values, now)?),
             Command::Drill => {
                 let server = database(&destination, env)?;
-                Task::Drill(Box::new(DrillSettings::from_values(values, &range, &tables, server, now)?))
+                Task::Drill(Box::new(crate::drill_flags::settings(values, &range, &tables, server, now)?))
             }
             Command::Diff => Task::Diff(diff(values, &range, &tables, &destination, env)?),
             Command::Check => {

@@ -1,0 +1,279 @@
+//! `-mask`: hides the values of selected columns in output, errors and logs.
+//!
+//! The masks are process-wide, because many parts of the code format rows.
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+
+use binlog_catalog::{ChangeKind, ColumnType, Event, NamePattern, RowChange, TableRef, Value};
+use binlog_types::{HIDDEN_VALUE, hide_values};
+use bytes::Bytes;
+
+use crate::error::Error;
+
+static MASKS: OnceLock<Masks> = OnceLock::new();
+static WARNED_COLUMNS: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+
+/// The columns to hide.
+#[derive(Clone, Debug, Default)]
+pub struct Masks(Vec<Mask>);
+
+#[derive(Clone, Debug)]
+struct Mask {
+    database: NamePattern,
+    table: NamePattern,
+    column: NamePattern,
+    /// The column name as the user wrote it. `None` if the mask contains wildcards, or the column is a regular
+    /// expression.
+    column_name: Option<String>,
+}
+
+impl Masks {
+    /// Parses masks such as `shop.users.email` or `*.*.email`. `renames` holds `OLD:NEW` pairs. A mask that matches
+    /// `OLD` also applies to `NEW`.
+    ///
+    /// # Errors
+    /// [`Error::Config`] if a mask is not of the form `DB.TABLE.COLUMN`.
+    pub fn parse(texts: &[String], renames: &[String]) -> Result<Self, Error> {
+        let mut masks = Vec::new();
+        for text in texts {
+            let names: Vec<&str> = text.split('.').collect();
+            let [database, table, column] = names[..] else { return Err(invalid(text)) };
+            if names.contains(&"") {
+                return Err(invalid(text));
+            }
+            let pattern = |name| NamePattern::new(name).map_err(|_| invalid(text));
+            let column_name =
+                (!column.starts_with('~') && !text.contains(['*', '?'])).then(|| column.to_owned());
+            let (database, table, column) = (pattern(database)?, pattern(table)?, pattern(column)?);
+            let mask = Mask { database, table, column, column_name };
+            for (old, new) in renames.iter().filter_map(|pair| pair.split_once(':')) {
+                if mask.database.matches(old.trim()) {
+                    masks.push(Mask { database: pattern(new.trim())?, ..mask.clone() });
+                }
+            }
+            masks.push(mask);
+        }
+        Ok(Masks(masks))
+    }
+
+    /// Whether no column is hidden.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Whether a column is masked. If `database` is `None`, only the table and column names must match.
+    fn hides(&self, database: Option<&str>, table: &str, column: &str) -> bool {
+        self.0.iter().any(|mask| {
+            database.is_none_or(|name| mask.database.matches(name))
+                && mask.table.matches(table)
+                && mask.column.matches(column)
+        })
+    }
+
+    /// Returns the columns that masks name literally for `table`, but that `table` lacks.
+    fn unknown_columns<'a>(&'a self, table: &'a TableRef) -> impl Iterator<Item = &'a str> {
+        let masks = self
+            .0
+            .iter()
+            .filter(|mask| mask.database.matches(&table.schema) && mask.table.matches(&table.table.name));
+        masks.filter_map(|mask| {
+            let has_column = table.table.columns.iter().any(|column| mask.column.matches(&column.name));
+            mask.column_name.as_deref().filter(|_| !has_column)
+        })
+    }
+
+    /// Activates these masks for the whole process. Call this once, before reading any rows.
+    pub fn install(self) {
+        if !self.is_empty() {
+            hide_values();
+        }
+        let _ = MASKS.set(self);
+    }
+}
+
+fn invalid(text: &str) -> Error {
+    Error::Config(format!("-mask: {text:?} is not DB.TABLE.COLUMN, such as shop.users.email or '*.*.email'"))
+}
+
+/// Whether the installed masks hide a column. If `database` is `None`, only the table and column names must match.
+pub(crate) fn hides(database: Option<&str>, table: &str, column: &str) -> bool {
+    MASKS.get().is_some_and(|masks| masks.hides(database, table, column))
+}
+
+/// Warns if a mask names a column that a table in `event` lacks. The name is probably a typo.
+pub(crate) fn warn_unknown_columns(event: &Event) {
+    let Event::Transaction(transaction) = event else { return };
+    let Some(masks) = MASKS.get().filter(|masks| !masks.is_empty()) else { return };
+    let mut last_table: Option<&TableRef> = None;
+    for table in transaction.changes.iter().map(|change| &change.table) {
+        if last_table.is_some_and(|last| Arc::ptr_eq(&last.table, &table.table)) {
+            continue;
+        }
+        last_table = Some(table);
+        for column in masks.unknown_columns(table) {
+            let name = format!("{}.{}.{column}", table.schema, table.table.name);
+            if WARNED_COLUMNS.lock().unwrap_or_else(PoisonError::into_inner).insert(name.clone()) {
+                tracing::warn!("-mask {name} hides nothing: the table has no such column");
+            }
+        }
+    }
+}
+
+/// Replaces the values of hidden columns in events.
+#[derive(Debug)]
+pub(crate) struct EventMask {
+    masks: Masks,
+    /// Caches the last change's table, so that its columns are not matched again for every row.
+    last_table: Option<MaskedTable>,
+}
+
+#[derive(Debug)]
+struct MaskedTable {
+    original: TableRef,
+    /// The table definition, with masked columns retyped as VARCHAR.
+    masked: TableRef,
+    hidden_columns: Vec<usize>,
+}
+
+impl EventMask {
+    /// Returns an `EventMask` that applies the process-wide masks.
+    pub(crate) fn installed() -> Self {
+        Self::new(MASKS.get().cloned().unwrap_or_default())
+    }
+
+    fn new(masks: Masks) -> Self {
+        EventMask { masks, last_table: None }
+    }
+
+    /// Returns the event with masked values replaced by a placeholder.
+    pub(crate) fn apply<'a>(&mut self, event: &'a Event) -> Cow<'a, Event> {
+        if self.masks.is_empty() || matches!(event, Event::Ddl(_)) {
+            return Cow::Borrowed(event);
+        }
+        let mut event = event.clone();
+        if let Event::Transaction(txn) = &mut event {
+            txn.changes.iter_mut().for_each(|change| self.hide_values(change));
+        }
+        Cow::Owned(event)
+    }
+
+    fn hide_values(&mut self, change: &mut RowChange) {
+        let is_last = |last: &MaskedTable| {
+            Arc::ptr_eq(&last.original.table, &change.table.table)
+                && last.original.schema == change.table.schema
+        };
+        let table = match self.last_table.take().filter(is_last) {
+            Some(table) => table,
+            None => MaskedTable::new(&self.masks, &change.table),
+        };
+        let rows = match &mut change.kind {
+            ChangeKind::Insert(row) | ChangeKind::Delete(row) => vec![row],
+            ChangeKind::Update { before, after } => vec![before, after],
+        };
+        for row in rows {
+            for column in &table.hidden_columns {
+                if let Some(Some(value)) = row.get_mut(*column) {
+                    *value = Value::Text(Bytes::from_static(HIDDEN_VALUE.as_bytes()));
+                }
+            }
+        }
+        change.table = table.masked.clone();
+        self.last_table = Some(table);
+    }
+}
+
+impl MaskedTable {
+    fn new(masks: &Masks, table: &TableRef) -> Self {
+        let mut definition = (*table.table).clone();
+        let mut hidden_columns = Vec::new();
+        for (index, column) in definition.columns.iter_mut().enumerate() {
+            if masks.hides(Some(&table.schema), &table.table.name, &column.name) {
+                // Retype the column as VARCHAR, so that every format prints the placeholder verbatim.
+                column.ty = ColumnType::varchar(HIDDEN_VALUE.len() as u32);
+                hidden_columns.push(index);
+            }
+        }
+        let masked = TableRef { schema: table.schema.clone(), table: Arc::new(definition) };
+        MaskedTable { original: table.clone(), masked, hidden_columns }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use binlog_catalog::{Chunk, TableBuilder, Transaction};
+    use binlog_types::{CommitTs, SchemaVersion, StartTs, TableId};
+
+    use super::*;
+
+    fn masks(texts: &[&str], renames: &[&str]) -> Result<Masks, Error> {
+        let owned = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>();
+        Masks::parse(&owned(texts), &owned(renames))
+    }
+
+    #[test]
+    fn masks_name_columns() {
+        let some = masks(&["shop.users.email", "*.*.pass*"], &["shop:copy"]).unwrap();
+        for database in [Some("shop"), Some("SHOP"), Some("copy"), None] {
+            assert!(some.hides(database, "users", "Email"), "{database:?}");
+        }
+        assert!(some.hides(Some("x"), "y", "password") && !some.hides(Some("x"), "users", "email"));
+        for bad in ["email", "shop.users", "a.b.c.d", "shop..email", "a.b.~("] {
+            assert!(masks(&[bad], &[]).unwrap_err().to_string().contains("DB.TABLE.COLUMN"), "{bad}");
+        }
+    }
+
+    #[test]
+    fn mistyped_columns_are_found() {
+        let table =
+            TableBuilder::new(TableId(1), "users", SchemaVersion(1)).column("email", ColumnType::text());
+        let table = TableRef { schema: "shop".into(), table: Arc::new(table.build()) };
+        let masks = masks(&["shop.users.email", "shop.users.mail", "*.*.name", "a.b.c"], &[]).unwrap();
+        assert_eq!(masks.unknown_columns(&table).collect::<Vec<_>>(), ["mail"]);
+    }
+
+    #[test]
+    fn no_format_shows_hidden_values() {
+        let table = TableBuilder::new(TableId(1), "users", SchemaVersion(1))
+            .column("id", ColumnType::int())
+            .column("email", ColumnType::text())
+            .column("salary", ColumnType::bigint())
+            .column("photo", ColumnType::blob())
+            .build();
+        let table = TableRef { schema: "shop".into(), table: Arc::new(table) };
+        let row = |id| {
+            let (text, photo) = (Value::Text("anna@x".into()), Value::Bytes("anna".into()));
+            vec![Some(Value::Int(id)), Some(text), Some(Value::Int(98_765)), Some(photo)]
+        };
+        let changes = [
+            ChangeKind::Insert(row(4711)),
+            ChangeKind::Update { before: row(4711), after: row(4712) },
+            ChangeKind::Delete(row(4712)),
+        ];
+        let event = Event::Transaction(Transaction {
+            start_ts: StartTs::new(1),
+            commit_ts: CommitTs::new(2),
+            schema_version: SchemaVersion(1),
+            chunk: Chunk::WHOLE,
+            changes: changes.map(|kind| RowChange { table: table.clone(), kind }).into(),
+        });
+        let mut mask = EventMask::new(masks(&["shop.users.email", "*.*.salary", "*.*.photo"], &[]).unwrap());
+        let masked = mask.apply(&event);
+        for format in [
+            binlog_render::Format::Text,
+            binlog_render::Format::Print,
+            binlog_render::Format::Json,
+            binlog_render::Format::Csv,
+        ] {
+            let mut out = Vec::new();
+            format.write(&mut out, &masked).unwrap();
+            let text = String::from_utf8(out).unwrap();
+            assert!(text.contains("4711") && text.contains(HIDDEN_VALUE), "{text}");
+            // 97 110 110 97: the original prints bytes of TEXT as numbers.
+            for value in ["anna", "98765", "616e6e61", "97 110"] {
+                assert!(!text.contains(value), "{text}");
+            }
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! `reparo restore -live`: copies tables of a running database as they were at a moment, without a backup.
+//!
+//! - If TiDB still has the row versions of that moment, reparo reads them directly.
+//! - Otherwise, reparo copies the current rows, and uses the binlogs to undo the later changes in the copy. Before
+//!   copying, it checks that each changed row in the live table matches its last image in the binlogs.
+//!
+//! The live tables are never modified ([`SnapshotReader`]). A copy is renamed to its final name only when it is
+//! complete.
+
+mod changes;
+mod definition;
+mod moment;
+mod report;
+mod settings;
+mod source_table;
+mod writer;
+
+use std::future::Future;
+
+use binlog_sink::{SnapshotReader, TableSize};
+use binlog_types::{ByteSize, CommitTs, Range, local_time};
+use tokio::time::Instant;
+
+pub use report::{CopiedTable, TableCopyReport};
+pub use settings::TableCopySettings;
+
+use changes::LaterChanges;
+use source_table::read_tables;
+use writer::CopyWriter;
+
+use crate::action_log::ActionLog;
+use crate::error::Error;
+use crate::kept_versions::KeptVersions;
+
+/// Used to estimate the time. The real speed depends on the servers.
+const ASSUMED_ROWS_PER_SECOND: u64 = 50_000;
+
+/// Copies the selected tables. If `shutdown` interrupts the copy, the next run deletes the incomplete tables.
+///
+/// # Errors
+/// [`Error::TableReplaced`], [`Error::LiveTableDiffers`] and [`Error::NotTakenBack`] if the state at the moment is not known.
+/// [`Error::CopyExists`] if a table of that name exists. Any [`Error`] if a database or the binlogs cannot be read.
+pub async fn copy_tables(
+    settings: &TableCopySettings,
+    shutdown: impl Future<Output = ()>,
+) -> Result<TableCopyReport, Error> {
+    Box::pin(copy_tables_with_log(settings, shutdown, &mut ActionLog::new(None))).await
+}
+
+/// Like [`copy_tables`], but adds an entry to `log` before writing the copies.
+pub async fn copy_tables_with_log(
+    settings: &TableCopySettings,
+    shutdown: impl Future<Output = ()>,
+    log: &mut ActionLog,
+) -> Result<TableCopyReport, Error> {
+    tokio::select! {
+        () = shutdown => Err(Error::CopyInterrupted),
+        report = Box::pin(copy(settings, log)) => report,
+    }
+}
+
+async fn copy(settings: &TableCopySettings, log: &mut ActionLog) -> Result<TableCopyReport, Error> {
+    let started = Instant::now();
+    let mut reader = SnapshotReader::connect(&settings.live).await.map_err(Error::live_database)?;
+    let _kept_versions = KeptVersions::of(&mut reader, &settings.range.cluster.tls).await;
+    let mut later_changes = None;
+    let moment = settings.range.bounds.through;
+    let snapshot = match moment {
+        Some(moment) => moment::read_at(&mut reader, moment, &settings.range.tables).await?,
+        None => None,
+    };
+    let (moment, reads_moment) = (snapshot.or(moment), snapshot.is_some());
+    if !reads_moment {
+        reader.read_now().await.map_err(Error::live_database)?;
+    }
+    let mut tables = read_tables(settings, &mut reader).await?;
+    let has_tables = !tables.is_empty();
+    // Detect name conflicts now, because reading the binlogs may take a long time.
+    writer::copy_names(settings, &tables).await?;
+    if let Some(moment) = moment.filter(|_| !reads_moment) {
+        let changes = LaterChanges::read(settings, &mut reader, moment).await?;
+        tables.retain(|table| table.existed_before(&changes.created_tables));
+        later_changes = Some(changes.check(&mut reader).await?);
+    }
+    if tables.is_empty() {
+        let mut tables = settings.tables_text.clone();
+        if let Some(moment) = moment.filter(|_| has_tables) {
+            tables += &format!(" (created after {})", local_time(moment.ts()));
+        }
+        return Err(Error::NoSuchTable { tables });
+    }
+    let mut report = TableCopyReport { moment, reads_moment, ..TableCopyReport::default() };
+    for (table, copy) in tables.iter().zip(writer::copy_names(settings, &tables).await?) {
+        let TableSize { rows, bytes } = table.size;
+        tracing::info!(
+            "{copy} becomes a copy of {}: about {rows} rows and {}, which take about {} s",
+            table.name(),
+            ByteSize(bytes),
+            rows / ASSUMED_ROWS_PER_SECOND + 1
+        );
+        report.tables.push(CopiedTable { source: table.name(), copy, rows: 0 });
+    }
+    if let Some(changes) = &later_changes {
+        report.changes_to_take_back = changes.count();
+        report.gaps.clone_from(&changes.gaps);
+    }
+    if settings.dry_run {
+        report.is_dry_run = true;
+        return Ok(report);
+    }
+    log.begin(Range { after: CommitTs::ZERO, through: moment.unwrap_or_default() }).await;
+    let mut writer = CopyWriter::start(settings, &tables).await?;
+    for table in &tables {
+        writer.copy_rows(table, &mut reader).await?;
+    }
+    reader.close().await;
+    if let Some(changes) = later_changes {
+        writer.take_back(changes).await?;
+    }
+    for (copied, rows) in report.tables.iter_mut().zip(writer.finish().await?) {
+        copied.rows = rows;
+    }
+    report.elapsed = started.elapsed();
+    Ok(report)
+}
