@@ -25,7 +25,7 @@ pub enum Error {
     },
     /// The data directory cannot be locked.
     #[error(transparent)]
-    DataDir(#[from] binlog_cli::DirLockError),
+    DataDir(#[from] binlog_disk::DirLockError),
     /// The drainer cannot listen on its address.
     #[error("cannot listen on {addr}: {source}")]
     Listen {

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use binlog_cli::replace_file;
 use binlog_cluster::NodeStatus;
+use binlog_disk::replace_file;
 use binlog_pull::{LastSeenStore, ReaderState};
 use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, SourceGap, StoreUuid};
 use parking_lot::Mutex;
@@ -85,7 +85,7 @@ impl FileContent {
         };
         let content: FileContent = match fs::read(path) {
             Ok(bytes) => {
-                binlog_checksum::verify(&bytes).map_err(|e| unreadable(e.to_string()))?;
+                binlog_disk::checksum::verify(&bytes).map_err(|e| unreadable(e.to_string()))?;
                 serde_json::from_slice(&bytes).map_err(|e| unreadable(e.to_string()))?
             }
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => FileContent::default(),
@@ -226,7 +226,7 @@ impl ReaderStateFile {
         let mut new_content = self.content.lock().clone();
         change(&mut new_content);
         let text = serde_json::to_string_pretty(&new_content).map_err(|e| e.to_string())?;
-        replace_file(&self.path, binlog_checksum::add_to_json(&text).as_bytes())
+        replace_file(&self.path, binlog_disk::checksum::add_to_json(&text).as_bytes())
             .map_err(|e| format!("cannot write {}: {e}", self.path.display()))?;
         *self.content.lock() = new_content;
         Ok(())
@@ -389,7 +389,7 @@ mod tests {
         let pump = NodeId::new("host:8250").unwrap();
         assert!(state_file.accept_gap(&pump, &Gap { range, reason: GapReason::Purged }).unwrap());
         state_file.change(|_| {}).unwrap();
-        assert_eq!(fs::read_to_string(&path).unwrap(), binlog_checksum::add_to_json(text));
+        assert_eq!(fs::read_to_string(&path).unwrap(), binlog_disk::checksum::add_to_json(text));
         // A flipped bit must not skip another transaction, or accept another gap.
         let intact = format!("{:?}", FileContent::read(&path).unwrap());
         for bit in 0..binlog_testdisk::bits(&path) {

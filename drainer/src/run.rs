@@ -4,8 +4,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_cli::{DirLock, HostPort, hostname, tls::Handshake};
+use binlog_cli::tls::Handshake;
+use binlog_cli::{HostPort, hostname};
 use binlog_cluster::{Action, NodeState};
+use binlog_disk::DirLock;
 use binlog_sink::{Checkpoint, Sink, SinkOptions};
 use binlog_types::{NodeId, SystemClock};
 use tokio::net::TcpListener;

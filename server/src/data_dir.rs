@@ -12,11 +12,12 @@
 //! So until our pump is offline, `value/` also contains the *barrier*: a file whose name makes the original's start fail. The original shows this
 //! name in its error.
 
-use std::fs::{self, File, TryLockError};
+use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use binlog_cli::{DirLock, DirLockError, HostPort, create_dir, hostname, replace_file};
+use binlog_cli::{HostPort, hostname};
+use binlog_disk::{DirLock, DirLockError, FileLock, create_dir, replace_file};
 use binlog_types::NodeId;
 
 use crate::Error;
@@ -44,7 +45,7 @@ If nobody needs the binlogs any more, delete this file instead.
 pub(crate) struct DataDir {
     path: PathBuf,
     _lock: DirLock,
-    _original_lock: Option<File>,
+    _original_lock: Option<FileLock>,
 }
 
 impl DataDir {
@@ -128,18 +129,15 @@ impl DataDir {
 
 /// Locks the original's key-value store, if it exists. A running original holds this lock. Its `.lock` file is not a
 /// reliable sign, because Go's garbage collector releases that lock two minutes after startup.
-fn lock_original(data_dir: &Path) -> Result<Option<File>, Error> {
+fn lock_original(data_dir: &Path) -> Result<Option<FileLock>, Error> {
     let path = data_dir.join("kv/LOCK");
     let file = match File::open(&path) {
         Ok(file) => file,
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(e) => return Err(Error::file("open", path)(e)),
     };
-    match file.try_lock() {
-        Ok(()) => Ok(Some(file)),
-        Err(TryLockError::WouldBlock) => Err(DirLockError::InUse(data_dir.to_owned()).into()),
-        Err(TryLockError::Error(cause)) => Err(Error::file("lock", path)(cause)),
-    }
+    let lock = FileLock::exclusive(file).map_err(Error::file("lock", path))?;
+    lock.map(Some).ok_or_else(|| DirLockError::InUse(data_dir.to_owned()).into())
 }
 
 #[cfg(test)]
@@ -171,7 +169,7 @@ mod tests {
         assert!(matches!(refused, Error::DataDirLock(DirLockError::InUse(_))), "{refused}");
         index.unlock().unwrap();
         let held = DataDir::lock(dir.path()).unwrap();
-        assert!(matches!(index.try_lock(), Err(TryLockError::WouldBlock)), "the original could start");
+        assert!(matches!(index.try_lock(), Err(fs::TryLockError::WouldBlock)), "the original could start");
         drop(held);
         // The child process of another test has the file open until it has started.
         assert!(binlog_testkit::wait_until(std::time::Duration::from_secs(20), || index.try_lock().is_ok()));

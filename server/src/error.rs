@@ -24,7 +24,7 @@ pub enum Error {
     },
     /// The data directory cannot be locked.
     #[error(transparent)]
-    DataDirLock(#[from] binlog_cli::DirLockError),
+    DataDirLock(#[from] binlog_disk::DirLockError),
     /// Another pump used this name before, and drainers may still need binlogs that only that pump has.
     #[error(
         "another pump used the name {node} before, and drainers may still need its binlogs: {unread}. Start that pump again and take it offline \

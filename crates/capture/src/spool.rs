@@ -1,11 +1,9 @@
 //! Keeps changes that do not fit into memory in temporary files.
 
-use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Write};
-use std::os::unix::fs::FileExt as _;
 use std::path::Path;
-use std::sync::Arc;
 
+use binlog_disk::{Span, Spool};
 use binlog_types::{CommitTs, RecordId, StartTs};
 
 use crate::change::{Change, Images};
@@ -13,16 +11,12 @@ use crate::change::{Change, Images};
 /// A temporary file with several sorted sequences of changes. The system deletes it after the last of them is dropped, even after a crash.
 #[derive(Debug)]
 pub(crate) struct SpoolFile {
-    file: Arc<File>,
-    writer: BufWriter<Arc<File>>,
-    offset: u64,
+    writer: BufWriter<Spool>,
 }
 
 impl SpoolFile {
     pub(crate) fn create(directory: &Path) -> io::Result<Self> {
-        let file = Arc::new(tempfile::tempfile_in(directory)?);
-        let writer = BufWriter::with_capacity(1 << 18, Arc::clone(&file));
-        Ok(SpoolFile { file, writer, offset: 0 })
+        Ok(SpoolFile { writer: BufWriter::with_capacity(1 << 18, Spool::create(directory)?) })
     }
 
     /// Writes changes, which must be in order. `None`: there are none.
@@ -32,30 +26,24 @@ impl SpoolFile {
     ) -> io::Result<Option<SortedRun>> {
         let mut changes = changes.into_iter();
         let Some(first) = changes.next() else { return Ok(None) };
-        let start = self.offset;
         for change in changes {
             self.write_change(&change)?;
         }
         self.writer.flush()?;
-        let unread = Unread { file: Arc::clone(&self.file), offset: start, end: self.offset };
+        let unread = self.writer.get_mut().drain();
         Ok(Some(SortedRun { first, unread: Some(unread), reader: None, commit_ts: None }))
     }
 
     fn write_change(&mut self, change: &Change) -> io::Result<()> {
         let Change { transaction, key, images } = change;
-        self.write_all(&transaction.commit_ts.raw().to_be_bytes())?;
-        self.write_all(&transaction.start_ts.raw().to_be_bytes())?;
+        self.writer.write_all(&transaction.commit_ts.raw().to_be_bytes())?;
+        self.writer.write_all(&transaction.start_ts.raw().to_be_bytes())?;
         for part in [Some(key), images.new.as_ref(), images.old.as_ref()] {
             let len = part.map_or(Ok(MISSING), |part| u32::try_from(part.len()));
-            self.write_all(&len.map_err(|_| io::ErrorKind::FileTooLarge)?.to_be_bytes())?;
-            self.write_all(part.map_or(&[], |part| part))?;
+            self.writer.write_all(&len.map_err(|_| io::ErrorKind::FileTooLarge)?.to_be_bytes())?;
+            self.writer.write_all(part.map_or(&[], |part| part))?;
         }
         Ok(())
-    }
-
-    fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.offset += bytes.len() as u64;
-        self.writer.write_all(bytes)
     }
 }
 
@@ -67,8 +55,8 @@ const MISSING: u32 = u32::MAX;
 pub(crate) struct SortedRun {
     first: Change,
     /// What follows the first change, until it is read.
-    unread: Option<Unread>,
-    reader: Option<BufReader<Unread>>,
+    unread: Option<Span>,
+    reader: Option<BufReader<Span>>,
     /// Replaces the commit_ts in the file.
     commit_ts: Option<CommitTs>,
 }
@@ -89,36 +77,13 @@ impl SortedRun {
         // There can be thousands of runs, so each gets its buffer only when it is its turn.
         let unread = self.unread.take().map(|unread| BufReader::with_capacity(1 << 16, unread));
         let Some(mut reader) = unread.or(self.reader.take()) else { return Ok((self.first, None)) };
-        if reader.buffer().is_empty() && reader.get_ref().is_at_end() {
+        if reader.buffer().is_empty() && reader.get_ref().is_empty() {
             return Ok((self.first, None));
         }
         let mut next = read_change(&mut reader)?;
         next.transaction.commit_ts = self.commit_ts.unwrap_or(next.transaction.commit_ts);
         let first = std::mem::replace(&mut self.first, next);
         Ok((first, Some(SortedRun { reader: Some(reader), ..self })))
-    }
-}
-
-/// The part of a file that has not been read yet.
-#[derive(Debug)]
-struct Unread {
-    file: Arc<File>,
-    offset: u64,
-    end: u64,
-}
-
-impl Unread {
-    fn is_at_end(&self) -> bool {
-        self.offset == self.end
-    }
-}
-
-impl Read for Unread {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let len = buffer.len().min(usize::try_from(self.end - self.offset).unwrap_or(usize::MAX));
-        let read = self.file.read_at(buffer.get_mut(..len).unwrap_or_default(), self.offset)?;
-        self.offset += read as u64;
-        Ok(read)
     }
 }
 

@@ -1,5 +1,5 @@
 //! The parts that all programs share: settings, log, signals, addresses, TLS for servers, access
-//! control of HTTP endpoints, metrics of the process, and locks of data directories.
+//! control of HTTP endpoints, and metrics of the process.
 //!
 //! This crate is internal: its items may change in any release.
 //!
@@ -12,7 +12,6 @@ mod address;
 mod arguments;
 mod completions;
 mod core_dump;
-mod data_dir;
 mod error_text;
 mod exposition;
 mod flags;
@@ -39,7 +38,6 @@ mod version;
 pub use address::{HostPort, default_ip_address, normalize_pd_urls};
 pub use completions::{Shell, completion_script};
 pub use core_dump::prevent_core_dumps;
-pub use data_dir::{DirLock, DirLockError, ReadLock, create_dir, hostname, private_temp_dir, replace_file};
 pub use error_text::error_text;
 pub use exposition::with_go_bucket_bounds;
 pub use flags::{Flag, FlagKind, Group, lower_case};
@@ -48,7 +46,7 @@ pub use http_server::serve_http;
 pub use log::{LogTo, init_logging, init_terminal_logging, log_welcome};
 pub use manual_page::manual_page;
 pub use names::split_name;
-pub use operator::{new_action_entry, operator_name, shell_word};
+pub use operator::{hostname, new_action_entry, operator_name, shell_word};
 pub use program::{EarlyExit, LoadedConfig, Program};
 pub use push::push_metrics;
 pub use reference::markdown_reference;

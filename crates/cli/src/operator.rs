@@ -5,7 +5,6 @@ use std::path::Path;
 
 use binlog_types::{ActionEntry, Ts, hides_values};
 
-use crate::data_dir::hostname;
 use crate::show::{REDACTED, is_secret, without_password};
 
 /// Starts an entry of the action log for this process. `now` is the present time.
@@ -79,6 +78,11 @@ pub fn shell_word(text: &str) -> String {
     } else {
         format!("'{}'", text.replace('\'', r"'\''"))
     }
+}
+
+/// Returns the name of this machine.
+pub fn hostname() -> std::io::Result<String> {
+    fs::read_to_string("/proc/sys/kernel/hostname").map(|name| name.trim().to_owned())
 }
 
 #[cfg(test)]

@@ -10,10 +10,10 @@
 //! DIR/alive/          name leases: files that running nodes have locked
 //! ```
 
-use std::fs::{File, OpenOptions};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use binlog_disk::FileLock;
 use binlog_types::{ClusterId, NodeId, Ts};
 use rand::Rng as _;
 use serde::{Deserialize, Serialize};
@@ -54,15 +54,7 @@ struct OracleFile {
 pub struct OracleLock {
     path: PathBuf,
     file: OracleFile,
-    /// Keeps the file locked.
-    lock: File,
-}
-
-impl Drop for OracleLock {
-    fn drop(&mut self) {
-        // Closing the file is not enough: a child process that is just starting has it open, too.
-        let _ = self.lock.unlock();
-    }
+    _lock: FileLock,
 }
 
 impl OracleLock {
@@ -141,20 +133,13 @@ impl EmbeddedCluster {
     /// When the directory cannot be read or written.
     pub fn claim_oracle(&self, node: &NodeId, host: &str) -> Result<Option<OracleLock>, Error> {
         let lock_path = self.info.dir.join("oracle.lock");
-        let lock_file = OpenOptions::new()
-            .create(true)
-            .truncate(false)
-            .write(true)
-            .open(&lock_path)
-            .map_err(Error::file(&lock_path, "cannot open"))?;
-        if !files::try_lock(&lock_file).map_err(Error::file(&lock_path, "cannot lock"))? {
-            return Ok(None);
-        }
+        let lock = FileLock::take(&lock_path).map_err(Error::file(&lock_path, "cannot lock"))?;
+        let Some(lock) = lock else { return Ok(None) };
         let path = self.oracle_path();
         let ceiling = files::read_json::<OracleFile>(&path)?.map_or(0, |file| file.ceiling);
         let file = OracleFile { node_id: node.clone(), host: host.to_owned(), ceiling };
         files::write_json(&path, &file)?;
-        Ok(Some(OracleLock { path, file, lock: lock_file }))
+        Ok(Some(OracleLock { path, file, _lock: lock }))
     }
 
     /// The address of the pump that runs the oracle, as `host:port`. None: no pump has run it yet.

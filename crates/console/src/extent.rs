@@ -31,7 +31,7 @@ pub(crate) struct Extent {
 impl Extent {
     pub(crate) async fn read(console: &Console) -> anyhow::Result<Self> {
         let settings = WindowSettings { backups: Vec::new(), ..console.settings.window.clone() };
-        Self::of(console, &Box::pin(binlog_recovery::window(&settings)).await?).await
+        Self::of(console, &Box::pin(binlog_reparo::window(&settings)).await?).await
     }
 
     pub(crate) async fn of(console: &Console, window: &Window) -> anyhow::Result<Self> {

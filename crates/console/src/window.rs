@@ -24,7 +24,7 @@ pub(crate) async fn page(State(console): State<Arc<Console>>) -> Response {
 
 async fn answer(console: &Console) -> anyhow::Result<Markup> {
     let settings = &console.settings.window;
-    let window = Box::pin(binlog_recovery::window(settings)).await?;
+    let window = Box::pin(binlog_reparo::window(settings)).await?;
     let mut command = Command::new(console, "window", &Scope::default());
     for path in &settings.backups {
         command = command.with(&["-full-backup", &path.to_string_lossy()]);

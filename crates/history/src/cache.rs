@@ -36,7 +36,7 @@ impl Cache {
     }
 
     pub(crate) fn temporary_dir(&self) -> Result<TempDir, Error> {
-        binlog_cli::private_temp_dir(&self.parent, "archive-").map_err(Error::file(&self.parent))
+        binlog_disk::private_temp_dir(&self.parent, "archive-").map_err(Error::file(&self.parent))
     }
 
     pub(crate) fn download(&self, name: Name, path: &Path) -> Result<(), Error> {

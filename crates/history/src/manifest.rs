@@ -61,7 +61,7 @@ impl Manifest {
             let problem = format!("{error}. If you move this manifest away, the one before it counts");
             Error::unusable(bucket, &name, problem)
         };
-        binlog_checksum::verify(&bytes).map_err(|error| damaged(&error))?;
+        binlog_disk::checksum::verify(&bytes).map_err(|error| damaged(&error))?;
         let OnlyFormat { format } = serde_json::from_slice(&bytes).map_err(|error| damaged(&error))?;
         if format > FORMAT {
             let problem =
@@ -73,7 +73,7 @@ impl Manifest {
 
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
         let text = serde_json::to_string_pretty(self).expect("a manifest has only texts as keys");
-        binlog_checksum::add_to_json(&text).into_bytes()
+        binlog_disk::checksum::add_to_json(&text).into_bytes()
     }
 
     /// Adds gaps, and forgets those before the range.

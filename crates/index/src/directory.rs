@@ -5,7 +5,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use binlog_cli::replace_file;
+use binlog_disk::replace_file;
 use binlog_types::{CommitTs, Range, StoreUuid};
 
 use crate::error::Error;

@@ -23,7 +23,6 @@ mod fuzz;
 mod indexer;
 mod key_filter;
 mod key_hash;
-mod large_payload;
 mod plan;
 mod records;
 mod scan;

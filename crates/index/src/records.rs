@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use binlog_catalog::PayloadReader as _;
+use binlog_disk::Spool;
 use binlog_storage::{Scan, Store};
 use binlog_types::{CommitTs, Fragment, Range, RecordId};
 use bytes::{Bytes, BytesMut};
 
 use crate::error::Error;
-use crate::large_payload::LargePayload;
 
 const BATCH_BYTES: usize = 1 << 20;
 /// Larger payloads are written to a file.
@@ -29,7 +29,7 @@ pub(crate) struct StoredRecord {
 #[derive(Debug)]
 pub(crate) enum Payload {
     Memory(Bytes),
-    File(Arc<LargePayload>),
+    File(Arc<Spool>),
 }
 
 impl Payload {
@@ -101,8 +101,10 @@ impl RecordReader {
             if memory.len() > MAX_MEMORY_BYTES || file.is_some() {
                 let file = match &mut file {
                     Some(file) => file,
-                    none => none
-                        .insert(LargePayload::create(&self.directory).map_err(Error::file(&self.directory))?),
+                    none => {
+                        std::fs::create_dir_all(&self.directory).map_err(Error::file(&self.directory))?;
+                        none.insert(Spool::new(&self.directory))
+                    }
                 };
                 file.append(&memory).map_err(Error::file(&self.directory))?;
                 memory.clear();

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use binlog_catalog::PayloadReader as _;
+use binlog_disk::Spool;
 use binlog_proto::PrewriteBody;
 use binlog_types::{CommitTs, RecordId, SchemaVersion, StartTs};
 use bytes::Bytes;
 
 use crate::pump::budget::Permit;
-use crate::pump::spool::SpoolFile;
 
 /// One transaction or DDL of the stream.
 #[derive(Clone, Debug)]
@@ -60,7 +60,7 @@ pub struct BudgetedRecord {
     pub(crate) record: Record,
     pub(crate) permit: Permit,
     /// The file with the payload of a large transaction. None: the payload is in the record.
-    pub(crate) spool_file: Option<Arc<SpoolFile>>,
+    pub(crate) spool_file: Option<Arc<Spool>>,
 }
 
 impl BudgetedRecord {
@@ -91,5 +91,5 @@ pub struct RecordBatch {
     /// The reserved memory of each record, in the same order.
     pub(crate) permits: Vec<Permit>,
     /// The files with the payloads of large transactions, by the index of their record.
-    pub(crate) spool_files: BTreeMap<usize, Arc<SpoolFile>>,
+    pub(crate) spool_files: BTreeMap<usize, Arc<Spool>>,
 }

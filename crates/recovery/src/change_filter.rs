@@ -3,11 +3,11 @@
 use std::collections::HashMap;
 
 use binlog_catalog::{RowChange, Transaction};
+use binlog_changes::{TableVersions, VersionId};
 use binlog_types::{CommitTs, StartTs};
 
 use crate::condition::{BoundCondition, Condition};
 use crate::error::Error;
-use crate::net_changes::{TableVersions, VersionId};
 use crate::transaction_id::TransactionId;
 
 #[derive(Debug, Default)]

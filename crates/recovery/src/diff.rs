@@ -6,13 +6,13 @@ use std::future::Future;
 use std::path::PathBuf;
 
 use binlog_catalog::{ChangeKind, Chunk, Event, RowChange, Transaction};
+use binlog_changes::{Image, MemoryLimits, NetChange, NetChangeBuilder, TableVersions};
 use binlog_range::{CheckedRange, RangeSettings};
 use binlog_types::{CommitTs, SchemaVersion, StartTs, local_time};
 
 use crate::change_output::{self, ChangeFormat, Rows};
 use crate::counts::RowCounts;
 use crate::error::Error;
-use crate::net_changes::{Image, MemoryLimits, NetChange, NetChangeBuilder, TableVersions};
 use crate::read_events::read_events;
 use crate::row_text::{change_text, values_text};
 use crate::summary::Summary;
@@ -93,7 +93,7 @@ pub async fn diff(settings: &DiffSettings, shutdown: impl Future<Output = ()>) -
     let mut net_changes = net_changes.finish()?;
     let passes = if matches!(format, ChangeFormat::Text(Format::Sql(_))) { SQL_PASSES } else { 1 };
     for pass in 0..passes {
-        net_changes.for_each(|versions, net| {
+        net_changes.for_each::<Error>(|versions, net| {
             let difference = compare_images(versions, &mut tables, net);
             if pass == 0 {
                 report.add(&difference);

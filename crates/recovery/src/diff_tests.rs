@@ -30,7 +30,7 @@ fn compare(keyed: bool, changes: Vec<ChangeKind>) -> (Vec<String>, DiffReport) {
     builder
         .finish()
         .unwrap()
-        .for_each(|versions, net| {
+        .for_each::<Error>(|versions, net| {
             let difference = compare_images(versions, &mut tables, net);
             report.add(&difference);
             if let Some(difference) = difference.unwrap() {
@@ -119,7 +119,7 @@ fn a_value_in_an_added_column_is_a_difference() {
     let mut report = DiffReport::default();
     let compare = |versions: &_, net: &_| {
         report.add(&compare_images(versions, &mut tables, net));
-        Ok(())
+        Ok::<_, Error>(())
     };
     builder.finish().unwrap().for_each(compare).unwrap();
     assert_eq!((report.equal_rows, report.tables["d.t"].updated), (0, 1));

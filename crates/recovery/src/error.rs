@@ -23,6 +23,12 @@ impl From<MapperError> for Error {
     }
 }
 
+impl From<binlog_changes::Error> for Error {
+    fn from(binlog_changes::Error { directory, source }: binlog_changes::Error) -> Self {
+        Error::TemporaryFile { directory, source }
+    }
+}
+
 impl Error {
     /// Wraps an error from the live database.
     pub(crate) fn live_database(source: binlog_sink::Error) -> Self {
@@ -114,7 +120,7 @@ pub enum Error {
         /// Why.
         source: std::io::Error,
     },
-    /// The rows of one temporary file do not fit into memory.
+    /// No function returns this: temporary files may have any size.
     #[error(
         "the changed rows need more than {files} times the memory that they may use ({max_bytes} bytes). Raise -memory, or choose a smaller range or \
          fewer tables"

@@ -38,7 +38,6 @@ mod live;
 mod load;
 mod look;
 mod masks;
-mod net_changes;
 mod progress_bar;
 mod prove;
 mod read_events;
@@ -51,15 +50,13 @@ mod transaction_id;
 mod undo;
 mod window;
 
-#[doc(hidden)]
-pub mod internals;
-
 pub use action_log::ActionLog;
 pub use action_log::{ActionsSettings, actions};
 pub use activity::parse_interval;
 pub use activity::{Activity, ActivitySettings, DdlSummary, TransactionSummary, activity, deletes_rows};
 pub use advice::source_arguments;
 pub use backup::{BackupReport, BackupSettings, backup};
+pub use binlog_changes::MemoryLimits;
 pub use change_output::ChangeFormat;
 pub use condition::{BoundCondition, Condition, ConditionError};
 pub use counts::{Counts, RowCounts};
@@ -75,7 +72,6 @@ pub use load::{plan_with_backup, restore_with_backup};
 pub use look::bytes_text;
 pub use look::{FollowedKey, LookSettings, LookSummary, find_changes, look};
 pub use masks::Masks;
-pub use net_changes::MemoryLimits;
 pub use progress_bar::with_progress;
 pub use prove::{ProveReport, ProveSettings, TableComparison, TableDigest, prove};
 pub use restore::plan::{Plan, TableChanges, plan};

@@ -216,7 +216,7 @@ pub enum Error {
         /// The file.
         path: PathBuf,
         /// What to do.
-        mismatch: binlog_checksum::Mismatch,
+        mismatch: binlog_disk::checksum::Mismatch,
     },
     /// The contents of a savepoint file are not a checkpoint.
     #[error("savepoint {path}, line {line}: {reason}")]

@@ -5,7 +5,7 @@
 use std::path::Path;
 use std::{fs, io};
 
-use binlog_cli::replace_file;
+use binlog_disk::replace_file;
 use binlog_sink::Checkpoint;
 use binlog_types::{ClusterId, CommitTs};
 use serde::{Deserialize, Serialize};
@@ -42,7 +42,7 @@ impl Coverage {
     pub(super) fn load(dir: &Path) -> Result<Option<Self>, RelayError> {
         let path = dir.join(FILE_NAME);
         let parse = |bytes: Vec<u8>| {
-            binlog_checksum::verify(&bytes).map_err(io::Error::other)?;
+            binlog_disk::checksum::verify(&bytes).map_err(io::Error::other)?;
             Ok(serde_json::from_slice(&bytes)?)
         };
         match fs::read(&path).and_then(parse) {
@@ -54,7 +54,7 @@ impl Coverage {
     pub(super) fn save(&self, dir: &Path) -> Result<(), RelayError> {
         let path = dir.join(FILE_NAME);
         let text = serde_json::to_string_pretty(self).map_err(io::Error::from);
-        text.and_then(|text| replace_file(&path, binlog_checksum::add_to_json(&text).as_bytes()))
+        text.and_then(|text| replace_file(&path, binlog_disk::checksum::add_to_json(&text).as_bytes()))
             .map_err(RelayError::file("write", &path))
     }
 }

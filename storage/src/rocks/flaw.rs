@@ -105,9 +105,8 @@ pub(super) fn mend_in_place(dir: &Path, flaws: &[Flaw]) -> Result<(), Error> {
 
 /// Makes a temporary directory with mended copies of the flawed files of `dir`, and with links to the others.
 pub(super) fn mend_in_copy(dir: &Path, flaws: &[Flaw]) -> Result<TempDir, Error> {
-    let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);
-    let copy =
-        tempfile::Builder::new().permissions(private).tempdir().map_err(file_error(&std::env::temp_dir()))?;
+    let parent = std::env::temp_dir();
+    let copy = binlog_disk::private_temp_dir(&parent, ".tmp").map_err(file_error(&parent))?;
     let is_useless = |path: &PathBuf| {
         flaws.iter().any(
             |flaw| matches!(&flaw.kind, FlawKind::LostEntry { later_files } if later_files.contains(path)),

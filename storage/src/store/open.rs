@@ -1,6 +1,6 @@
 //! Opens a store: for writing, or only for reading.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -44,7 +44,7 @@ fn create_dir(dir: &Path) -> io::Result<()> {
         return Ok(());
     }
     fs::create_dir_all(dir)?;
-    File::open(dir.join(".."))?.sync_all()
+    binlog_disk::sync_dir(&dir.join(".."))
 }
 
 /// Finds out why RocksDB cannot open a database for writing.

@@ -1,11 +1,11 @@
 //! `generate_meta`: writes a savepoint file, from which a drainer can start.
 
 use std::fs;
-use std::io::Write as _;
-use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use anyhow::Context as _;
+use binlog_disk::{create_dir, replace_shared_file};
 use binlog_types::{ClockHandle, Ts};
 use jiff::tz::TimeZone;
 
@@ -14,11 +14,7 @@ use super::Config;
 /// Writes `<data-dir>/savepoint` for the position `ts`.
 pub(super) fn generate(config: &Config, ts: Ts, clock: &ClockHandle) -> anyhow::Result<()> {
     let dir = Path::new(&config.data_dir);
-    fs::DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(dir)
-        .with_context(|| format!("create {}", dir.display()))?;
+    create_dir(dir).with_context(|| format!("create {}", dir.display()))?;
     let mut text = format!("commitTS = {ts}\n");
     if !config.time_zone.is_empty() {
         match zone(&config.time_zone) {
@@ -27,14 +23,10 @@ pub(super) fn generate(config: &Config, ts: Ts, clock: &ClockHandle) -> anyhow::
         }
     }
     let path = dir.join("savepoint");
-    let mut file =
-        tempfile::NamedTempFile::new_in(dir).with_context(|| format!("write {}", path.display()))?;
-    file.write_all(text.as_bytes())?;
-    // The drainer may run as another user.
-    file.as_file().set_permissions(fs::Permissions::from_mode(0o644))?;
-    file.as_file().sync_all()?;
-    file.persist(&path).with_context(|| format!("write {}", path.display()))?;
-    fs::File::open(dir)?.sync_all()?;
+    // The drainer may run as another user, whatever the umask says.
+    replace_shared_file(&path, text.as_bytes())
+        .and_then(|()| fs::set_permissions(&path, fs::Permissions::from_mode(0o644)))
+        .with_context(|| format!("write {}", path.display()))?;
     tracing::info!(meta = format!("commitTS: {ts}"), "save meta");
     Ok(())
 }

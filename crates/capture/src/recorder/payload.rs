@@ -1,11 +1,9 @@
 //! The payload of a record, as pieces in memory and in a temporary file.
 
 use std::collections::VecDeque;
-use std::fs::File;
-use std::io;
-use std::os::unix::fs::FileExt as _;
-use std::sync::Arc;
+use std::io::{self, Read as _};
 
+use binlog_disk::Span;
 use bytes::{Buf as _, Bytes};
 
 #[derive(Debug, Default)]
@@ -17,7 +15,7 @@ pub(super) struct Payload {
 #[derive(Debug)]
 enum Piece {
     Memory(Bytes),
-    File { file: Arc<File>, offset: u64, len: u64 },
+    File(Span),
 }
 
 impl From<Vec<u8>> for Payload {
@@ -42,9 +40,9 @@ impl Payload {
         }
     }
 
-    pub(super) fn push_file(&mut self, file: Arc<File>, offset: u64, len: u64) {
-        self.len += len;
-        self.pieces.push_back(Piece::File { file, offset, len });
+    pub(super) fn push_span(&mut self, span: Span) {
+        self.len += span.len();
+        self.pieces.push_back(Piece::File(span));
     }
 
     pub(super) fn append(&mut self, other: Payload) {
@@ -64,12 +62,10 @@ impl Payload {
                     bytes.advance(out.len() - start);
                     bytes.is_empty()
                 }
-                Piece::File { file, offset, len } => {
-                    let taken = (*len).min(room as u64);
-                    out.resize(start + taken as usize, 0);
-                    file.read_exact_at(&mut out[start..], *offset)?;
-                    (*offset, *len) = (*offset + taken, *len - taken);
-                    *len == 0
+                Piece::File(span) => {
+                    out.resize(start + span.len().min(room as u64) as usize, 0);
+                    span.read_exact(&mut out[start..])?;
+                    span.is_empty()
                 }
             };
             if is_used_up {

@@ -4,13 +4,12 @@
 //! deletes, then updates, then inserts.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{self, Write as _};
+use std::io;
 use std::path::Path;
-use std::sync::Arc;
 
 use binlog_catalog::ConvertedRow;
 use binlog_catalog::encode::Mutation;
+use binlog_disk::Spool;
 use binlog_proto::binlog::MutationType;
 use binlog_types::{SchemaVersion, TableId};
 use prost::encoding::{WireType, encode_key, encode_varint};
@@ -30,8 +29,7 @@ pub(super) struct TransactionRows {
     tables: BTreeMap<TableId, TableRows>,
     /// The bytes in all `TableRows::recent`.
     memory: usize,
-    /// The temporary file, and its length.
-    file: Option<(Arc<File>, u64)>,
+    spool: Option<Spool>,
 }
 
 /// The fields of a `TableMutation`. Protocol buffers allow the three lists of rows to be mixed.
@@ -80,15 +78,9 @@ impl TransactionRows {
     }
 
     fn spool(&mut self, directory: &Path) -> io::Result<()> {
-        let (file, offset) = match &mut self.file {
-            Some(file) => file,
-            none => none.insert((Arc::new(tempfile::tempfile_in(directory)?), 0)),
-        };
+        let spool = self.spool.get_or_insert_with(|| Spool::new(directory));
         for rows in self.tables.values_mut().filter(|rows| !rows.recent.is_empty()) {
-            let bytes = std::mem::take(&mut rows.recent);
-            file.write_all(&bytes)?;
-            rows.in_file.push_file(Arc::clone(file), *offset, bytes.len() as u64);
-            *offset += bytes.len() as u64;
+            rows.in_file.push_span(spool.append(&std::mem::take(&mut rows.recent))?);
         }
         self.memory = 0;
         Ok(())

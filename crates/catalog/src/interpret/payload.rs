@@ -23,6 +23,16 @@ pub trait PayloadReader: Debug + Send + Sync {
     fn read_at(&self, offset: u64, out: &mut [u8]) -> std::io::Result<()>;
 }
 
+impl PayloadReader for binlog_disk::Spool {
+    fn len(&self) -> u64 {
+        self.span().len()
+    }
+
+    fn read_at(&self, offset: u64, out: &mut [u8]) -> std::io::Result<()> {
+        self.span().read_at(offset, out)
+    }
+}
+
 /// Reads the fields of a message within a payload.
 #[derive(Clone, Debug)]
 pub(super) struct Cursor {

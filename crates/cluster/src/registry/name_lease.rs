@@ -4,13 +4,13 @@
 //! Each of our nodes therefore also holds a lease on its name: a leased key in etcd, or a locked file in a directory.
 //! The lease ends with the process, and prevents a second process from using the name.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read as _, Seek as _, Write as _};
+use std::fs::{self, File};
+use std::io::{self, Read as _, Write as _};
 use std::path::Path;
 use std::time::Duration;
 
+use binlog_disk::FileLock;
 use binlog_types::NodeId;
-use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
 use super::{Backend, Registry, files, run_blocking};
@@ -58,17 +58,7 @@ pub struct NameLease {
 #[derive(Debug)]
 enum Handle {
     Etcd(i64),
-    /// Locked as long as the file is open.
-    File(File),
-}
-
-impl Drop for Handle {
-    fn drop(&mut self) {
-        // Closing the file is not enough: a child process that is just starting has it open, too.
-        if let Handle::File(file) = self {
-            let _ = file.unlock();
-        }
-    }
+    File { _lock: FileLock },
 }
 
 impl Registry {
@@ -87,7 +77,9 @@ impl Registry {
             Backend::Etcd(etcd) => Handle::Etcd(etcd.claim(kind, &holder, ttl).await?),
             Backend::Directory(directory) => {
                 let holder = holder.clone();
-                Handle::File(run_blocking(directory, move |d| lock_name_file(d.root(), kind, &holder)).await?)
+                Handle::File {
+                    _lock: run_blocking(directory, move |d| lock_name_file(d.root(), kind, &holder)).await?,
+                }
             }
         };
         Ok(NameLease { registry: self.clone(), kind, holder, ttl, handle })
@@ -166,19 +158,12 @@ impl NameLease {
     }
 }
 
-fn lock_name_file(root: &Path, kind: NodeKind, holder: &LeaseHolder) -> Result<File, Error> {
+fn lock_name_file(root: &Path, kind: NodeKind, holder: &LeaseHolder) -> Result<FileLock, Error> {
     let folder = root.join(LEASE_FOLDER).join(kind.folder());
     files::create_dir(&folder)?;
     let path = folder.join(format!("{}.json", holder.node_id));
-    let mut file = OpenOptions::new()
-        .create(true)
-        .truncate(false)
-        .read(true)
-        .write(true)
-        .open(&path)
-        .map_err(Error::file(&path, "cannot open"))?;
-    if !files::try_lock(&file).map_err(Error::file(&path, "cannot lock"))? {
-        return Err(match read_holder(&mut file) {
+    let Some(lock) = FileLock::take(&path).map_err(Error::file(&path, "cannot lock"))? else {
+        return Err(match read_holder(&path) {
             Some(other) => LeaseHolder::name_in_use(&other),
             // The other process has locked the file, but not written it yet.
             None => Error::NameInUse {
@@ -186,15 +171,11 @@ fn lock_name_file(root: &Path, kind: NodeKind, holder: &LeaseHolder) -> Result<F
                 host: "an address that is not known yet".to_owned(),
             },
         });
-    }
-    let text = serde_json::to_vec(holder).map_err(Error::invalid_entry(path.display()))?;
-    let write = |file: &mut File| -> io::Result<()> {
-        file.set_len(0)?;
-        file.rewind()?;
-        file.write_all(&text)
     };
-    write(&mut file).map_err(Error::file(&path, "cannot write"))?;
-    Ok(file)
+    let text = serde_json::to_vec(holder).map_err(Error::invalid_entry(path.display()))?;
+    let written = lock.file().set_len(0).and_then(|()| lock.file().write_all(&text));
+    written.map_err(Error::file(&path, "cannot write"))?;
+    Ok(lock)
 }
 
 fn live_holders(root: &Path, kind: NodeKind) -> Result<Vec<LeaseHolder>, Error> {
@@ -207,24 +188,22 @@ fn live_holders(root: &Path, kind: NodeKind) -> Result<Vec<LeaseHolder>, Error> 
     let mut holders = Vec::new();
     for entry in entries {
         let path = entry.map_err(Error::file(&folder, "cannot list"))?.path();
-        let mut file = match File::open(&path) {
+        let file = match File::open(&path) {
             Ok(file) => file,
             Err(e) if e.kind() == io::ErrorKind::NotFound => continue,
             Err(e) => return Err(Error::file(&path, "cannot open")(e)),
         };
         // Take a shared lock, so that several processes can list the nodes at the same time.
-        match flock(&file, FlockOperation::NonBlockingLockShared) {
-            Ok(()) => {}
-            Err(rustix::io::Errno::WOULDBLOCK) => holders.extend(read_holder(&mut file)),
-            Err(errno) => return Err(Error::file(&path, "cannot lock")(errno.into())),
+        if FileLock::shared(file).map_err(Error::file(&path, "cannot lock"))?.is_none() {
+            holders.extend(read_holder(&path));
         }
     }
     holders.sort_by(|a: &LeaseHolder, b: &LeaseHolder| a.node_id.cmp(&b.node_id));
     Ok(holders)
 }
 
-fn read_holder(file: &mut File) -> Option<LeaseHolder> {
+fn read_holder(path: &Path) -> Option<LeaseHolder> {
     let mut text = String::new();
-    file.take(64 << 10).read_to_string(&mut text).ok()?;
+    File::open(path).ok()?.take(64 << 10).read_to_string(&mut text).ok()?;
     serde_json::from_str(&text).ok()
 }

@@ -11,7 +11,7 @@ use binlog_catalog::Event;
 use binlog_types::{ClockHandle, CommitTs};
 
 use crate::files::uploader::{OldObjects, Uploader};
-use crate::files::{Error, Writer, WriterOptions, spool};
+use crate::files::{Error, Writer, WriterOptions, upload_dir};
 
 /// With this many closed files on the disk, the caller should append no more.
 const MAX_WAITING_FILES: usize = 4;
@@ -64,7 +64,7 @@ impl BucketWriter {
     pub fn open(spool: WriterOptions, options: UploadOptions) -> Result<Self, Error> {
         let bucket = Bucket::open(&options.url)?;
         let lock = bucket.lock(&options.owner)?;
-        let (copies, clock) = (spool::prepare(&spool.dir, &bucket)?, spool.clock.clone());
+        let (copies, clock) = (upload_dir::prepare(&spool.dir, &bucket)?, spool.clock.clone());
         let sizes =
             || copies.iter().map(|path| fs::metadata(path).map(|file| file.len()).ok()).collect::<Vec<_>>();
         let sizes_before = sizes();
@@ -181,7 +181,7 @@ impl BucketWriter {
         let Some(first) = self.first_record.take() else { return Ok(()) };
         self.writer.sync(self.last)?;
         let (index, path) = self.writer.next_file()?;
-        self.uploader.upload(spool::close_file(&path, index, first.commit_ts)?);
+        self.uploader.upload(upload_dir::close_file(&path, index, first.commit_ts)?);
         self.closed += 1;
         Ok(())
     }

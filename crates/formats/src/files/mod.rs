@@ -37,10 +37,9 @@ mod record_file;
 mod records;
 mod schema_details;
 mod splitter;
-mod spool;
-mod spooled_bytes;
 mod tail;
 mod text_rows;
+mod upload_dir;
 mod uploader;
 mod writer;
 

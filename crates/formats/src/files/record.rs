@@ -3,10 +3,10 @@
 use std::io::{self, Read};
 use std::path::PathBuf;
 
+use binlog_disk::{Span, Spool};
 use bytes::Bytes;
 
 use crate::files::CorruptRecord;
-use crate::files::spooled_bytes::SpooledBytes;
 
 /// The first four bytes of a record, in little-endian order.
 pub const MAGIC: u32 = 0x1c1b_0504;
@@ -17,7 +17,8 @@ pub const MAX_PAYLOAD: u64 = i32::MAX as u64;
 /// How many bytes to read at once. The buffer grows in these steps, so a corrupt length cannot cause a large
 /// allocation.
 const READ_BYTES: usize = 1 << 16;
-/// A larger record is spooled.
+/// A larger record waits in a spool while its checksum is verified. Reading it twice would need no spool. But a compressed
+/// file cannot go back, and a file can change.
 const MAX_BUFFERED_RECORD: usize = 16 << 20;
 
 /// A record with the right checksum.
@@ -33,7 +34,7 @@ pub(crate) struct RawRecord {
 #[derive(Debug)]
 pub(crate) struct Payload {
     pub(crate) buffered: Bytes,
-    pub(crate) spooled: SpooledBytes,
+    pub(crate) spooled: Span,
 }
 
 /// Reads records in order. After a corrupt record, it can search for the next good one.
@@ -42,8 +43,7 @@ pub(crate) struct RecordReader<R> {
     /// Buffered bytes of the file. The bytes before `at` are already consumed.
     buffer: Vec<u8>,
     /// The bytes of the file that follow `buffer`.
-    spooled: SpooledBytes,
-    spool_dir: PathBuf,
+    spooled: Spool,
     /// Offset of the next record in `buffer`.
     at: usize,
     /// Offset of the next record in the file.
@@ -72,8 +72,8 @@ impl From<io::Error> for ReadError {
 impl<R: Read> RecordReader<R> {
     /// Starts at the beginning of a file.
     pub(crate) fn new(from: R, spool_dir: PathBuf) -> Self {
-        let spooled = SpooledBytes::default();
-        RecordReader { from, buffer: Vec::new(), spooled, spool_dir, at: 0, offset: 0, ended: false }
+        let spooled = Spool::new(&spool_dir);
+        RecordReader { from, buffer: Vec::new(), spooled, at: 0, offset: 0, ended: false }
     }
 
     /// The offset of the next record.
@@ -91,7 +91,7 @@ impl<R: Read> RecordReader<R> {
         let offset = self.offset;
         self.skip(HEADER_LEN);
         let buffered = Bytes::copy_from_slice(self.peek(length));
-        let spooled = self.spooled.first(length - buffered.len());
+        let spooled = self.spooled.span().first((length - buffered.len()) as u64);
         self.skip(length + CHECKSUM_LEN);
         Ok(Some(RawRecord { offset, checksum, payload: Payload { buffered, spooled } }))
     }
@@ -168,12 +168,15 @@ impl<R: Read> RecordReader<R> {
 
     /// Whether an intact record follows the incomplete one that [`Self::read`] has just reported.
     pub(crate) fn has_later_record(&self) -> bool {
-        !matches!(RecordReader::new(self.bytes_after(1), self.spool_dir.clone()).find_next(), Ok(None))
+        !matches!(
+            RecordReader::new(self.bytes_after(1), self.spooled.directory().to_owned()).find_next(),
+            Ok(None)
+        )
     }
 
     /// The buffered and spooled bytes, without the next `len`, which must be in the buffer.
-    fn bytes_after(&self, len: usize) -> io::Chain<&[u8], SpooledBytes> {
-        self.buffer.get(self.at + len..).unwrap_or_default().chain(self.spooled.clone())
+    fn bytes_after(&self, len: usize) -> io::Chain<&[u8], Span> {
+        self.buffer.get(self.at + len..).unwrap_or_default().chain(self.spooled.span().clone())
     }
 
     fn peek(&self, len: usize) -> &[u8] {
@@ -183,9 +186,9 @@ impl<R: Read> RecordReader<R> {
 
     fn skip(&mut self, len: usize) {
         let buffered = len.min(self.buffer.len() - self.at);
-        let spooled = (len - buffered).min(self.spooled.len());
+        let spooled = (len - buffered).min(self.spooled.span().len() as usize);
         self.at += buffered;
-        self.spooled.skip(spooled);
+        self.spooled.skip(spooled as u64);
         self.offset += (buffered + spooled) as u64;
     }
 
@@ -199,11 +202,11 @@ impl<R: Read> RecordReader<R> {
         if self.at > READ_BYTES || self.at == self.buffer.len() {
             self.discard_read();
         }
-        while self.buffer.len() - self.at < len && !(self.ended && self.spooled.is_empty()) {
+        while self.buffer.len() - self.at < len && !(self.ended && self.spooled.span().is_empty()) {
             let from = self.buffer.len();
             self.buffer.resize(from + READ_BYTES, 0);
             let room = &mut self.buffer[from..];
-            let read = match self.spooled.is_empty() {
+            let read = match self.spooled.span().is_empty() {
                 true => read_some(&mut self.from, room),
                 false => self.spooled.read(room),
             };
@@ -217,13 +220,19 @@ impl<R: Read> RecordReader<R> {
     fn spool(&mut self, len: usize) -> Result<usize, ReadError> {
         let mut piece = vec![0; READ_BYTES];
         loop {
-            let have = self.buffer.len() - self.at + self.spooled.len();
+            let have = self.buffer.len() - self.at + self.spooled.span().len() as usize;
             if have >= len || self.ended {
                 return Ok(have.min(len));
             }
             match read_some(&mut self.from, &mut piece[..READ_BYTES.min(len - have)])? {
                 0 => self.ended = true,
-                read => self.spooled.append(&piece[..read], &self.spool_dir)?,
+                read => {
+                    let appended = self.spooled.append(&piece[..read]);
+                    let dir = self.spooled.directory().display();
+                    appended.map_err(|error| {
+                        io::Error::other(format!("cannot spool a large record in {dir}: {error}"))
+                    })?;
+                }
             }
         }
     }

@@ -37,7 +37,7 @@ impl Splitter {
         if spooled.is_empty() && buffered.len() <= PART_BYTES {
             return Splitter::Small(Some(buffered));
         }
-        let len = (buffered.len() + spooled.len()) as u64;
+        let len = buffered.len() as u64 + spooled.len();
         let from: Box<dyn Read + Send> = Box::new(Read::chain(buffered.reader(), spooled));
         let from = BufReader::with_capacity(1 << 16, from).take(len);
         Splitter::Large(Fields { from, head: Vec::new(), rows_end: None })

@@ -11,7 +11,7 @@ use std::time::Duration;
 use binlog_bucket::{Bucket, WriterLock};
 use parking_lot::{Condvar, Mutex};
 
-use crate::files::spool::list_objects;
+use crate::files::upload_dir::list_objects;
 use crate::files::{Error, FileInfo};
 
 const FIRST_PAUSE: Duration = Duration::from_millis(200);

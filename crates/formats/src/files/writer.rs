@@ -3,7 +3,7 @@
 //! **Invariant:** the files have each event once. After a crash, the caller appends the events after its checkpoint
 //! again, and the writer skips those that the files already have.
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 use std::{io, mem};
@@ -267,7 +267,7 @@ pub fn new_path(options: &WriterOptions, index: u64) -> (u64, PathBuf) {
 pub fn open_file(dir: &Path, path: &Path) -> Result<RecordFile, Error> {
     let open = || -> io::Result<RecordFile> {
         let file = RecordFile::open(path)?;
-        File::open(dir)?.sync_all()?;
+        binlog_disk::sync_dir(dir)?;
         Ok(file)
     };
     open().map_err(Error::writing(path))

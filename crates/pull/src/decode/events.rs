@@ -6,6 +6,7 @@ use std::time::Duration;
 use binlog_catalog::{
     Ddl, Event, Interpreted, InterpretedLarge, Interpreter, PayloadReader as _, Start, TableFilter,
 };
+use binlog_disk::Spool;
 use binlog_types::{CommitTs, SchemaVersion};
 use tokio::time::Instant;
 
@@ -18,7 +19,6 @@ use crate::decode::skipping::{
     unreadable_skip, without_effect,
 };
 use crate::pump::budget::ByteBudget;
-use crate::pump::spool::SpoolFile;
 use crate::schema_history::fetcher::pause_before_retry;
 use crate::{
     Error, EventBatch, EventFilter, FeedMember, Member, MergedStream, SchemaFetcher, SchemaStart,
@@ -264,7 +264,7 @@ impl EventStream {
         let (start_ts, commit_ts) = (record.start_ts, record.commit_ts);
         let interpret_error = |source| Error::InvalidRecord { commit_ts, source: Box::new(source) };
         let begin_large = |interpreter: &mut Interpreter| {
-            let payload = Arc::<SpoolFile>::clone(spool_file);
+            let payload = Arc::<Spool>::clone(spool_file);
             interpreter.begin_large(start_ts, commit_ts, payload).map_err(interpret_error)
         };
         let Some(large) = &mut decoding.large else {

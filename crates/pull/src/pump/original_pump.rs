@@ -119,8 +119,7 @@ async fn receive(
         let is_needed = receiver.through.is_none_or(|through| commit_ts <= through) && !record.is_fake();
         match (permits.take(), &receiver.spool_dir) {
             (Some((mut permit, mut disk_permit)), Some(directory)) if is_needed => {
-                let spool_file = directory.create().await.map_err(Error::spool_failed)?;
-                let appended = spool_file.append(encode_buffers(body)).await;
+                let appended = directory.append(None, encode_buffers(body)).await;
                 let spool_file = appended.map_err(Error::spool_failed)?;
                 disk_permit.raise_to(spool_file.len() as usize);
                 permit.attach_disk_permit(disk_permit);

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use binlog_catalog::PayloadReader as _;
+use binlog_disk::Spool;
 use binlog_types::{CommitTs, NodeId, RecordId, StartTs};
 
 use crate::pump::assembler::Assembler;
 use crate::pump::budget::{ByteBudget, Permit};
 use crate::pump::feed::RecordFeed;
 use crate::pump::inbox::Inbox;
-use crate::pump::spool::{LARGE_PAYLOAD_BYTES, SpoolDir, SpoolFile};
+use crate::pump::spool::{LARGE_PAYLOAD_BYTES, SpoolDir};
 use crate::record::{BudgetedRecord, RECORD_OVERHEAD};
 use crate::{Error, ReceiveObserver};
 
@@ -125,7 +126,7 @@ struct FragmentReceiver<'a> {
     permit: Permit,
     oversize_logged: bool,
     /// The file for the transaction, once it is known to be large.
-    spool_file: Option<SpoolFile>,
+    spool_file: Option<Spool>,
     disk_permit: Permit,
 }
 
@@ -145,15 +146,11 @@ impl<'a> FragmentReceiver<'a> {
     /// Moves the fragments of a large transaction from memory into its file.
     async fn spool_fragments(&mut self) -> Result<(), Error> {
         let Some(directory) = &self.receiver.spool_dir else { return Ok(()) };
-        let spool_file = match self.spool_file.take() {
-            Some(spool_file) => spool_file,
-            None if self.assembler.payload_bytes() > LARGE_PAYLOAD_BYTES => {
-                directory.create().await.map_err(Error::spool_failed)?
-            }
-            None => return Ok(()),
-        };
+        if self.spool_file.is_none() && self.assembler.payload_bytes() <= LARGE_PAYLOAD_BYTES {
+            return Ok(());
+        }
         self.receiver.reserve_disk(&mut self.disk_permit, self.assembler.payload_bytes()).await;
-        let appended = spool_file.append(self.assembler.take_payload()).await;
+        let appended = directory.append(self.spool_file.take(), self.assembler.take_payload()).await;
         self.spool_file = Some(appended.map_err(Error::spool_failed)?);
         self.permit.shrink_to(RECORD_OVERHEAD);
         Ok(())
@@ -185,10 +182,10 @@ impl<'a> FragmentReceiver<'a> {
             return self.spool_fragments().await;
         };
         let mut spool_file = None;
-        if let Some(unfinished_file) = self.spool_file.take() {
+        if let (Some(directory), unfinished @ Some(_)) = (&self.receiver.spool_dir, self.spool_file.take()) {
             let last_payload = std::mem::take(&mut record.payload);
             self.receiver.reserve_disk(&mut self.disk_permit, last_payload.len()).await;
-            let file = unfinished_file.append(vec![last_payload]).await.map_err(Error::spool_failed)?;
+            let file = directory.append(unfinished, vec![last_payload]).await.map_err(Error::spool_failed)?;
             self.permit.shrink_to(record.memory_bytes());
             self.permit.attach_disk_permit(std::mem::take(&mut self.disk_permit));
             tracing::info!(commit_ts = %record.commit_ts, bytes = file.len(), "wrote a large transaction to a temporary file");

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_bucket::BucketUrl;
-use binlog_cli::ReadLock;
 use binlog_cluster::NodeStatus;
+use binlog_disk::ReadLock;
 use binlog_history::{Archive, History, HistoryScan};
 use binlog_index::{IndexDirectory, ScanBatch, Selection};
 use binlog_proto::store::{ScanResponse, SchemaObject};

@@ -63,7 +63,7 @@ impl Stores {
         if self.archives.is_empty() {
             return Ok(self);
         }
-        let downloads = binlog_cli::private_temp_dir(temp_dir, "binlog-").map_err(|error| {
+        let downloads = binlog_disk::private_temp_dir(temp_dir, "binlog-").map_err(|error| {
             Error::InvalidSettings(format!(
                 "cannot keep downloads in {}: {error}. Set -temp-dir",
                 temp_dir.display()

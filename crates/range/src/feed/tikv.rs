@@ -54,7 +54,7 @@ pub(super) async fn capture_range(settings: &RangeSettings) -> Result<TempDir, E
     }
     let through = CommitTs::from(pd.ts().await?);
     let range = Range { after: after.max(oldest).max(CommitTs::new(1)).min(through), through };
-    let directory = binlog_cli::private_temp_dir(&settings.spool_dir, "binlog-").map_err(|source| {
+    let directory = binlog_disk::private_temp_dir(&settings.spool_dir, "binlog-").map_err(|source| {
         capture_error(binlog_capture::Error::TemporaryFile { directory: settings.spool_dir.clone(), source })
     })?;
     let (runtime, settings, path) = (Handle::current(), settings.clone(), directory.path().to_owned());

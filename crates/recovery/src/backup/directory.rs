@@ -2,14 +2,14 @@
 //!
 //! A bucket cannot rename. There, `metadata` shows that a backup is complete: it is written last.
 
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, File};
 use std::io::{self, Write as _};
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use binlog_bucket::{Bucket, Listing, Location, WriterLock};
 use binlog_catalog::TableRef;
 use binlog_cli::hostname;
+use binlog_disk::{FileLock, create_dir, rename, sync_dir};
 use binlog_sink::SnapshotReader;
 use binlog_types::{CommitTs, Ts, utc};
 use serde_json::json;
@@ -32,7 +32,7 @@ pub(super) struct BackupDirectory {
 
 /// Keeps a second backup away.
 enum Claim {
-    Local { final_path: PathBuf, _lock: File },
+    Local { final_path: PathBuf, _lock: FileLock },
     Bucket { bucket: Bucket, lock: WriterLock },
 }
 
@@ -81,15 +81,20 @@ impl BackupDirectory {
     fn create_local(final_path: &Path) -> Result<Self, Error> {
         let path = final_path.with_added_extension("incomplete");
         let marker = path.join(MARKER);
+        let lock = |file| {
+            FileLock::exclusive(file)
+                .ok()
+                .flatten()
+                .ok_or_else(|| Error::BackupRunning { path: path.clone() })
+        };
         if path.exists() {
-            let lock = File::open(&marker).map_err(|_| Error::BackupExists { path: path.clone() })?;
-            lock.try_lock().map_err(|_| Error::BackupRunning { path: path.clone() })?;
+            let marker = File::open(&marker).map_err(|_| Error::BackupExists { path: path.clone() })?;
+            let _lock = lock(marker)?;
             fs::remove_dir_all(&path).map_err(output_error(&path))?;
         }
         // A backup may contain sensitive data, so only its owner may read it.
-        DirBuilder::new().recursive(true).mode(0o700).create(&path).map_err(output_error(&path))?;
-        let lock = File::create_new(&marker).map_err(output_error(&marker))?;
-        lock.try_lock().map_err(|_| Error::BackupRunning { path: path.clone() })?;
+        create_dir(&path).map_err(output_error(&path))?;
+        let lock = lock(File::create_new(&marker).map_err(output_error(&marker))?)?;
         let claim = Claim::Local { final_path: final_path.to_owned(), _lock: lock };
         Ok(BackupDirectory { location: Location::local(path), definitions: Vec::new(), claim })
     }
@@ -191,12 +196,7 @@ impl BackupDirectory {
         self.write(METADATA, &metadata)?;
         let marker = path.join(MARKER);
         fs::remove_file(&marker).map_err(output_error(&marker))?;
-        let sync = |path: &Path| File::open(path)?.sync_all();
-        let parent = final_path.parent().filter(|parent| !parent.as_os_str().is_empty());
-        sync(path)
-            .and_then(|()| fs::rename(path, final_path))
-            .and_then(|()| sync(parent.unwrap_or(Path::new("."))))
-            .map_err(output_error(final_path))
+        sync_dir(path).and_then(|()| rename(path, final_path)).map_err(output_error(final_path))
     }
 }
 

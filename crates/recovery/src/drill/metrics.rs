@@ -1,8 +1,8 @@
 //! Writes the result of a drill to a file for the textfile collector of the Prometheus node exporter.
 
 use std::fmt::Write as _;
-use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::fs;
+use std::io;
 use std::path::Path;
 use std::time::Duration;
 
@@ -31,11 +31,7 @@ impl DrillMetrics {
             true => Some(seconds(self.ended_at)),
             false => fs::read_to_string(path).ok().and_then(|text| read_last_success(&text)),
         };
-        let temporary = path.with_added_extension("tmp");
-        let mut file = File::create(&temporary)?;
-        file.write_all(self.text(last_success).as_bytes())?;
-        file.sync_all()?;
-        fs::rename(&temporary, path)
+        binlog_disk::replace_shared_file(path, self.text(last_success).as_bytes())
     }
 
     fn text(&self, last_success: Option<f64>) -> String {

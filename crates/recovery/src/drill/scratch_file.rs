@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use binlog_disk::FileLock;
 use tempfile::TempDir;
 
 const DIRECTORY_PREFIX: &str = "reparo-drill-";
@@ -12,7 +13,7 @@ const DIRECTORY_PREFIX: &str = "reparo-drill-";
 #[derive(Debug)]
 pub(super) struct ScratchFile {
     directory: TempDir,
-    _lock: File,
+    _lock: FileLock,
 }
 
 impl ScratchFile {
@@ -20,14 +21,13 @@ impl ScratchFile {
     pub(super) fn create(temp_dir: &Path) -> io::Result<Self> {
         for entry in fs::read_dir(temp_dir)?.flatten() {
             let is_drill = entry.file_name().to_string_lossy().starts_with(DIRECTORY_PREFIX);
-            if is_drill && File::open(entry.path()).is_ok_and(|directory| directory.try_lock().is_ok()) {
+            if is_drill && matches!(File::open(entry.path()).and_then(FileLock::exclusive), Ok(Some(_))) {
                 tracing::info!("deleting {}, which a killed drill has left", entry.path().display());
                 fs::remove_dir_all(entry.path())?;
             }
         }
-        let directory = binlog_cli::private_temp_dir(temp_dir, DIRECTORY_PREFIX)?;
-        let lock = File::open(directory.path())?;
-        lock.try_lock()?;
+        let directory = binlog_disk::private_temp_dir(temp_dir, DIRECTORY_PREFIX)?;
+        let lock = FileLock::exclusive(File::open(directory.path())?)?.ok_or(io::ErrorKind::WouldBlock)?;
         Ok(ScratchFile { directory, _lock: lock })
     }
 

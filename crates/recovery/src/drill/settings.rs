@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use binlog_changes::MemoryLimits;
 use binlog_range::RangeSettings;
 use binlog_sink::Destination;
 use binlog_types::Ts;
 
-use crate::net_changes::MemoryLimits;
 use crate::restore::settings::BackupToLoad;
 
 /// What to restore in a drill, and where.

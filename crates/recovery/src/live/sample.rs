@@ -7,10 +7,10 @@
 use std::collections::{BTreeSet, HashMap};
 
 use binlog_catalog::{ChangeKind, ColumnType, Ddl, RowChange, SchemaChange, Table, TableRef};
+use binlog_changes::{TableVersion, TableVersions, VersionId};
 use binlog_types::CommitTs;
 
 use super::table::{SampledTable, lowercase_name};
-use crate::net_changes::{TableVersion, TableVersions, VersionId};
 
 /// The limit on states across all tables. A state takes about as much memory as its row, but at most 256 bytes per
 /// value.

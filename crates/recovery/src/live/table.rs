@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use binlog_catalog::{Column, Row, Value};
+use binlog_changes::TableVersion;
+use binlog_changes::codec::copy_value;
 use binlog_sink::{RowPattern, ValueDigest, sqlite_table_name};
 use binlog_types::CommitTs;
 use sha2::{Digest as _, Sha256};
-
-use crate::net_changes::TableVersion;
-use crate::net_changes::codec::copy_value;
 
 /// Returns `db.table` in lower case, for matching binlog tables with destination tables.
 pub(super) fn lowercase_name(schema: &str, table: &str) -> String {

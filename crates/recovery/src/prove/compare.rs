@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use binlog_catalog::{Row, TableRef};
+use binlog_changes::NetChangeBuilder;
 use binlog_sink::{Error as SinkError, Session};
 use binlog_types::{CommitTs, TableId};
 use tokio::sync::mpsc;
@@ -10,7 +11,6 @@ use tokio::sync::mpsc;
 use super::expected::{ExpectedContents, TableName, table_name};
 use super::report::{ProveReport, TableComparison};
 use crate::error::Error;
-use crate::net_changes::NetChangeBuilder;
 use crate::row_text::key_text;
 use crate::undo::FollowedTables;
 
@@ -109,7 +109,7 @@ fn send_rows(expected: ExpectedContents, sender: &mpsc::Sender<Vec<ExpectedRow>>
     let mut net_changes = net_changes.finish()?;
     let altered_keyless_tables = net_changes.versions.altered_keyless_tables();
     let mut altered_keyless_rows = NetChangeBuilder::new(limits);
-    net_changes.for_each(|versions, net| {
+    net_changes.for_each::<Error>(|versions, net| {
         let Some(image) = net.after.as_ref().or(net.before.as_ref()).filter(|_| receiver_open) else {
             return Ok(());
         };
@@ -142,7 +142,7 @@ fn send_rows(expected: ExpectedContents, sender: &mpsc::Sender<Vec<ExpectedRow>>
             // The range may insert a row under one version of the table and delete it under another. So count all
             // copies under the last version.
             return match tables.convert_image(versions, image, true) {
-                Ok(row) => altered_keyless_rows.add_copies(&table, &row, net.added_copies),
+                Ok(row) => Ok(altered_keyless_rows.add_copies(&table, &row, net.added_copies)?),
                 Err(reason) => leave_out(reason),
             };
         }
@@ -160,7 +160,7 @@ fn send_rows(expected: ExpectedContents, sender: &mpsc::Sender<Vec<ExpectedRow>>
         }
         Ok(())
     })?;
-    altered_keyless_rows.finish()?.for_each(|versions, net| {
+    altered_keyless_rows.finish()?.for_each::<Error>(|versions, net| {
         let Some(image) = net.after.as_ref().filter(|_| receiver_open) else { return Ok(()) };
         let Some(version) = versions.get(image.version) else { return Ok(()) };
         let (table, row) = (version.table.clone(), image.row.clone());

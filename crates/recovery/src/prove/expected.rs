@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use binlog_catalog::{Ddl, Event, RowChange, SchemaChange, TableFilter, TableKind, TableRef};
+use binlog_changes::{MemoryLimits, NetChangeBuilder};
 use binlog_types::{CommitTs, Range, TableId};
 
 use crate::error::Error;
-use crate::net_changes::{MemoryLimits, NetChangeBuilder};
 use crate::undo::{FollowedTables, UndoReport};
 
 /// The names of a database and of a table in it.
@@ -65,7 +65,7 @@ impl ExpectedContents {
 
     pub(super) fn add_change(&mut self, commit_ts: CommitTs, change: &RowChange) -> Result<(), Error> {
         self.tables.add_change(change, true);
-        self.net_changes.add_change(commit_ts, change, true)
+        Ok(self.net_changes.add_change(commit_ts, change, true)?)
     }
 
     pub(super) fn add_uncompared_row(&mut self, reason: String) {

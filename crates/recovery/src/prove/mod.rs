@@ -16,23 +16,22 @@ mod report;
 use std::future::Future;
 
 use binlog_catalog::{Event, TableFilter};
+use binlog_changes::MemoryLimits;
 use binlog_pull::EventBatch;
 use binlog_range::{CheckedRange, RangeSettings};
 use binlog_sink::{Destination, Doubts, Session};
 use binlog_types::Doubt;
 
-pub use digest::TableDigest;
-pub use report::{ProveReport, TableComparison};
-
+use crate::error::Error;
+use crate::read_events::{follow_batch, read_batches};
+use crate::restore::table::SCHEMA;
+use crate::summary::Summary;
 use expected::ExpectedContents;
 use files::FileMapper;
 use lineage::Lineage;
 
-use crate::error::Error;
-use crate::net_changes::MemoryLimits;
-use crate::read_events::{follow_batch, read_batches};
-use crate::restore::table::SCHEMA;
-use crate::summary::Summary;
+pub use digest::TableDigest;
+pub use report::{ProveReport, TableComparison};
 
 /// The range, and the database to compare with it.
 #[derive(Clone, Debug)]

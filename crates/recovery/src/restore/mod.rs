@@ -5,7 +5,6 @@
 pub(crate) mod database;
 pub(crate) mod destination;
 mod foreign_keys;
-mod last_images;
 mod net_writer;
 pub(crate) mod next_ddl;
 pub(crate) mod plan;

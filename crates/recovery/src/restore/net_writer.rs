@@ -14,14 +14,13 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use binlog_catalog::{Ddl, Event, SchemaChange, TableRef};
+use binlog_changes::{LastImages, MAX_BYTES, MemoryLimits, Step, TableImages};
 use binlog_pull::EventBatch;
 use binlog_types::{CommitTs, RecordId, TableId};
 use tokio::time::Instant;
 
-use super::last_images::{LastImages, MAX_BYTES, Step, TableImages};
 use super::sink_queue::SinkQueue;
 use crate::error::Error;
-use crate::net_changes::MemoryLimits;
 
 /// Write all rows this often. A restore that is interrupted repeats at most this much work.
 const WRITE_INTERVAL: Duration = Duration::from_secs(600);

@@ -1,10 +1,10 @@
 //! Collects rows while reparo compares the range with the destination, so that the restore need not read them again.
 
 use binlog_catalog::{Event, Remarks};
+use binlog_changes::LastImages;
 use binlog_pull::EventBatch;
 use binlog_types::{CommitTs, SchemaVersion, TableId};
 
-use super::last_images::LastImages;
 use crate::counts::Counts;
 use crate::error::Error;
 
@@ -83,7 +83,7 @@ mod tests {
     use binlog_types::StartTs;
 
     use super::*;
-    use crate::net_changes::MemoryLimits;
+    use binlog_changes::MemoryLimits;
 
     /// A chunk of a transaction with commit_ts 10.
     fn chunk(before: u64, is_last: bool) -> EventBatch {

@@ -3,6 +3,7 @@
 use std::future::Future;
 
 use binlog_catalog::Event;
+use binlog_changes::LastImages;
 use binlog_pull::EventBatch;
 use binlog_range::{CheckedRange, RangeReader};
 use binlog_types::{CommitTs, Range};
@@ -10,7 +11,6 @@ use tokio::time::Instant;
 
 use super::destination::RestoreOutput;
 use super::foreign_keys::drop_from_copies;
-use super::last_images::LastImages;
 use super::next_ddl::NextDdlFinder;
 use super::range_start::RangeStart;
 use super::settings::RestoreSettings;

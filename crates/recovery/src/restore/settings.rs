@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use binlog_changes::MemoryLimits;
 use binlog_range::RangeSettings;
 use binlog_sink::Destination;
 use binlog_types::CommitTs;
 
 use crate::error::Error;
-use crate::net_changes::MemoryLimits;
 use crate::text::Format;
 
 /// What to restore, and where to.

@@ -1,9 +1,8 @@
 //! The settings of `reparo restore -live`.
 
+use binlog_changes::MemoryLimits;
 use binlog_range::{RangeSettings, Source};
 use binlog_sink::{Destination, MySqlDestination};
-
-use crate::net_changes::MemoryLimits;
 
 /// Which tables to copy, as of which moment, and to which destination.
 #[derive(Clone, Debug)]

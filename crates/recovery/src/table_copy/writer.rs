@@ -6,6 +6,7 @@ use std::time::Duration;
 use binlog_catalog::{
     ChangeKind, Chunk, Ddl, Event, Row, RowChange, SchemaChange, Table, TableRef, Transaction,
 };
+use binlog_changes::codec::row_size;
 use binlog_sink::{
     Destination, Error as SinkError, GuardedChange, Session, Sink, SinkOptions, SnapshotReader,
     StatementOutcome, Ticket,
@@ -19,7 +20,6 @@ use super::definition::copy_statement;
 use super::settings::TableCopySettings;
 use super::source_table::SourceTable;
 use crate::error::Error;
-use crate::net_changes::codec::row_size;
 use crate::restore::table::RestoreTable;
 
 const INCOMPLETE_PREFIX: &str = "_reparo_incomplete_";

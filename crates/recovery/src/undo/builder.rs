@@ -1,6 +1,7 @@
 //! Collects the changes of a range, and what happened to the same rows afterwards.
 
 use binlog_catalog::{Ddl, Event, RowChange, SchemaChange, TableFilter, Transaction};
+use binlog_changes::{MemoryLimits, NetChangeBuilder};
 use binlog_types::{CommitTs, Range, StartTs};
 
 use super::plan::UndoPlan;
@@ -10,7 +11,6 @@ use super::undo_table::is_part_of_undo;
 use crate::change_filter::ChangeFilter;
 use crate::condition::Condition;
 use crate::error::Error;
-use crate::net_changes::{MemoryLimits, NetChangeBuilder};
 use crate::transaction_id::TransactionId;
 
 /// Selects the changes to undo. A change must meet all conditions.
@@ -100,7 +100,7 @@ impl UndoBuilder {
             self.mark_seen(txn.start_ts, txn.commit_ts);
         }
         self.tables.add_change(change, is_selected);
-        self.net_changes.add_change(txn.commit_ts, change, is_selected)
+        Ok(self.net_changes.add_change(txn.commit_ts, change, is_selected)?)
     }
 
     /// If a range begins with a DROP DATABASE, the reader starts with the schema after it, and does not know the tables.

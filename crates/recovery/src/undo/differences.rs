@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use binlog_catalog::Row;
+use binlog_changes::codec::row_size;
 use binlog_sink::{GuardedChange, RowPattern, Session, key_columns, render_guarded_change, shorten_sql};
 use binlog_types::CommitTs;
 use tokio::sync::mpsc::{self, Receiver};
@@ -11,7 +12,6 @@ use tokio::task::JoinHandle;
 use super::error::UndoError;
 use super::report::Conflict;
 use crate::error::Error;
-use crate::net_changes::codec::row_size;
 
 /// Check this many rows in one query.
 const ROWS_PER_QUERY: usize = 100;

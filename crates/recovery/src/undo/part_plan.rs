@@ -8,6 +8,7 @@
 use std::collections::HashSet;
 
 use binlog_catalog::TableRef;
+use binlog_changes::codec::row_size;
 use binlog_sink::{GuardedChange, render_guarded_change};
 use binlog_types::ByteSize;
 use sha2::{Digest as _, Sha256};
@@ -17,7 +18,6 @@ use super::plan::{UndoPlan, add_table};
 use super::rows::changes_unique_key;
 use super::unique_values::unique_value_changes;
 use crate::error::Error;
-use crate::net_changes::codec::row_size;
 
 /// Rows that exchange unique values must fit into memory, and into one transaction.
 const MAX_EXCHANGE_BYTES: usize = 32 << 20;

@@ -1,6 +1,7 @@
 //! Plans what an undo does to each row.
 
 use binlog_catalog::{Row, TableRef};
+use binlog_changes::{NetChange, NetChanges};
 use binlog_sink::{GuardedChange, key_columns};
 
 use super::plan_size::PlanSize;
@@ -8,7 +9,6 @@ use super::report::UndoReport;
 use super::rows::{self, Action, Phase};
 use super::tables::FollowedTables;
 use crate::error::Error;
-use crate::net_changes::{NetChange, NetChanges};
 
 /// What an undo would do, row by row.
 #[derive(Debug)]
@@ -33,7 +33,7 @@ impl UndoPlan {
     ) -> Result<Self, Error> {
         let (mut size, mut reinserted_tables) = (PlanSize::default(), Vec::new());
         let mut inserts_keyless_rows = false;
-        net_changes.for_each(|versions, net| {
+        net_changes.for_each::<Error>(|versions, net| {
             let action = rows::action(versions, &mut tables, net, overwrite_conflicts);
             add_action(&mut report, &action);
             if let Action::Undo(changes) = &action {
@@ -89,9 +89,11 @@ impl UndoPlan {
         mut each: impl FnMut(Vec<GuardedChange>) -> Result<(), Error>,
     ) -> Result<(), Error> {
         let (tables, overwrite) = (&mut self.tables, self.overwrite_conflicts);
-        self.net_changes.for_each(|versions, net| match rows::action(versions, tables, net, overwrite) {
-            Action::Undo(changes) => each(changes.into_iter().map(|(_, change)| change).collect()),
-            _ => Ok(()),
+        self.net_changes.for_each::<Error>(|versions, net| {
+            match rows::action(versions, tables, net, overwrite) {
+                Action::Undo(changes) => each(changes.into_iter().map(|(_, change)| change).collect()),
+                _ => Ok(()),
+            }
         })
     }
 
@@ -103,7 +105,7 @@ impl UndoPlan {
     ) -> Result<(), Error> {
         for phase in Phase::ALL {
             let (tables, overwrite) = (&mut self.tables, self.overwrite_conflicts);
-            self.net_changes.for_each(|versions, net| {
+            self.net_changes.for_each::<Error>(|versions, net| {
                 if let Action::Undo(changes) = rows::action(versions, tables, net, overwrite) {
                     for (_, change) in changes.into_iter().filter(|(change_phase, _)| *change_phase == phase)
                     {
@@ -123,7 +125,7 @@ impl UndoPlan {
         mut each: impl FnMut(&TableRef, Row) -> Result<(), Error>,
     ) -> Result<(), Error> {
         let (tables, overwrite) = (&mut self.tables, self.overwrite_conflicts);
-        self.net_changes.for_each(|versions, net| {
+        self.net_changes.for_each::<Error>(|versions, net| {
             let (Some(image), Action::Keep) = (&net.after, rows::action(versions, tables, net, overwrite))
             else {
                 return Ok(());

@@ -1,10 +1,10 @@
 //! The size of an undo.
 
+use binlog_changes::codec::row_size;
 use binlog_sink::GuardedChange;
 use binlog_types::ByteSize;
 
 use super::rows::Phase;
-use crate::net_changes::codec::row_size;
 
 /// Warn above this many changes in one transaction.
 const LARGE_CHANGES: u64 = 1_000_000;

@@ -1,14 +1,14 @@
 //! Decides how to undo the changes of one row.
 
 use binlog_catalog::{Column, Row, Table};
+use binlog_changes::codec::row_size;
+use binlog_changes::{Image, NetChange, TableVersions};
 use binlog_sink::GuardedChange;
 use binlog_types::local_time;
 
 use super::report::Conflict;
 use super::tables::FollowedTables;
 use crate::error::Error;
-use crate::net_changes::codec::row_size;
-use crate::net_changes::{Image, NetChange, TableVersions};
 use crate::row_text::key_text;
 
 /// The kinds of statements, in the order in which they run. Deletes come first, so that their keys are free for the

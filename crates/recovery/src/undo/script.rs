@@ -7,6 +7,7 @@
 
 use std::io::{self, Write};
 
+use binlog_changes::NetChange;
 use binlog_sink::{BEGIN_SQL, GuardedChange, SESSION_SQL, render_guarded_change, text_literal};
 use binlog_types::utc;
 
@@ -14,7 +15,6 @@ use super::plan::UndoPlan;
 use super::report::Conflict;
 use super::rows::split_copies;
 use crate::error::Error;
-use crate::net_changes::NetChange;
 
 /// The error text before and after the name of the missing row. Servers show at most 200 characters of the whole text.
 const EXPLANATION: [&str; 2] = [

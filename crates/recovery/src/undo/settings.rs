@@ -2,12 +2,12 @@
 
 use std::path::PathBuf;
 
+use binlog_changes::MemoryLimits;
 use binlog_range::RangeSettings;
 use binlog_sink::Destination;
 use binlog_types::CommitTs;
 
 use crate::condition::Condition;
-use crate::net_changes::MemoryLimits;
 use crate::transaction_id::TransactionId;
 
 /// What to undo, and how.

@@ -4,10 +4,10 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use binlog_catalog::{Ddl, Projection, Row, RowChange, SchemaChange, TableFilter, TableRef};
+use binlog_changes::{Image, TableVersion, TableVersions, VersionId};
 use binlog_types::{CommitTs, TableId, Zone, local_time};
 
 use super::report::{Loss, UndoReport};
-use crate::net_changes::{Image, TableVersion, TableVersions, VersionId};
 
 /// A table with selected changes.
 #[derive(Debug)]

@@ -10,6 +10,7 @@ use binlog_catalog::{
     ChangeKind, Chunk, ColumnType, Event, Interpreted, Interpreter, Row, RowChange, Start, TableBuilder,
     TableRef, Transaction, Value,
 };
+use binlog_changes::MemoryLimits;
 use binlog_proto::binlog::{Binlog, BinlogType};
 use binlog_proto::prewrite_body;
 use binlog_range::{Bounds, ClusterAccess, RangeSettings, Source};
@@ -24,7 +25,6 @@ use prost::Message;
 use super::*;
 use crate::condition::Condition;
 use crate::counts::RowCounts;
-use crate::net_changes::MemoryLimits;
 
 pub(super) fn events(name: &str) -> Vec<Event> {
     let (start, end) = job_history_range();

@@ -3,9 +3,8 @@
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use binlog_catalog::{Index, Row, Table, Value};
+use binlog_changes::codec::put_value;
 use binlog_sink::{GuardedChange, key_columns};
-
-use crate::net_changes::codec::put_value;
 
 /// A change of a row's value in a unique index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,10 +1,11 @@
 //! The directory or the bucket that gets the files. Only one process writes there at a time.
 
-use std::fs::{self, File, TryLockError};
+use std::fs::{self, File};
 use std::io::{self, Read as _, Write};
 use std::path::Path;
 
 use binlog_bucket::{BucketUrl, Location, WriterLock};
+use binlog_disk::{FileLock, sync_dir};
 
 use crate::parquet::error::Error;
 
@@ -18,7 +19,7 @@ pub(crate) struct Place(Location);
 /// The right to write. It ends when it is dropped.
 #[derive(Debug)]
 pub(crate) enum Lock {
-    File { _file: File },
+    File { _lock: FileLock },
     Object(WriterLock),
 }
 
@@ -50,13 +51,10 @@ impl Place {
         }
         let folder = folder.path();
         let path = folder.join("lock");
-        let file =
-            fs::create_dir_all(folder).and_then(|()| File::create(&path)).map_err(failed("write", &path))?;
-        match file.try_lock() {
-            Ok(()) => Ok(Lock::File { _file: file }),
-            Err(TryLockError::WouldBlock) => Err(Error::InUse { place: self.name() }),
-            Err(TryLockError::Error(source)) => Err(failed("lock", &path)(source)),
-        }
+        let lock = fs::create_dir_all(folder).and_then(|()| FileLock::take(&path));
+        let lock =
+            lock.map_err(failed("write", &path))?.ok_or_else(|| Error::InUse { place: self.name() })?;
+        Ok(Lock::File { _lock: lock })
     }
 
     /// Returns the folders at the top.
@@ -152,5 +150,5 @@ fn create_file(
 
 /// Syncs the folders from `root` down to the file `name`.
 fn sync_folders(root: &Path, name: &str) -> io::Result<()> {
-    Path::new(name).ancestors().skip(1).try_for_each(|folder| File::open(root.join(folder))?.sync_all())
+    Path::new(name).ancestors().skip(1).try_for_each(|folder| sync_dir(&root.join(folder)))
 }

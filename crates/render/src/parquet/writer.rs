@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use binlog_catalog::{RowChange, Transaction};
+use binlog_disk::Spool;
 use binlog_types::{Range, Ts, utc};
 
 use crate::parquet::cell::{self, DAY_SECONDS};
@@ -15,7 +16,7 @@ use crate::parquet::layout::{Layout, OTHER_VALUES};
 use crate::parquet::names::table_folder;
 use crate::parquet::place::Place;
 use crate::parquet::run::{Content, Run};
-use crate::parquet::spool::{Rows, Spool};
+use crate::parquet::spool::{self, Rows};
 
 const DAY_MILLIS: u64 = DAY_SECONDS as u64 * 1000;
 
@@ -97,7 +98,8 @@ impl Writer {
     /// # Errors
     /// If the place cannot be written, is in use, or already has changes of this range.
     pub fn open(settings: &Settings) -> Result<Self, Error> {
-        let spool = Spool::create(&settings.temp_dir)?;
+        let spool =
+            Spool::create(&settings.temp_dir).map_err(|source| spool::error(&settings.temp_dir, source))?;
         let run =
             Run::start(Place::open(&settings.place)?, &settings.owner, settings.content, settings.range)?;
         Ok(Writer {
@@ -121,10 +123,13 @@ impl Writer {
         for (sequence, change) in (txn.chunk.before + 1..).zip(&txn.changes) {
             self.add_row(txn, sequence, change);
             if self.memory_bytes >= self.limits.memory_bytes {
-                self.waiting.values_mut().flatten().try_for_each(|file| self.spool.add(&mut file.rows))?;
+                self.waiting
+                    .values_mut()
+                    .flatten()
+                    .try_for_each(|file| file.rows.move_to(&mut self.spool))?;
                 self.memory_bytes = 0;
             }
-            if self.spool.bytes() >= self.limits.spool_bytes || self.waiting_files >= self.limits.files {
+            if self.spool.span().len() >= self.limits.spool_bytes || self.waiting_files >= self.limits.files {
                 self.write_files()?;
             }
         }
@@ -176,11 +181,11 @@ impl Writer {
             for WaitingFile { day, layout, rows } in files {
                 let midnight = utc(Ts::compose(day * DAY_MILLIS, 0));
                 let folder = format!("{table}/day={}", midnight.split('T').next().unwrap_or_default());
-                let (parts, group_bytes) = (self.spool.read(rows), self.limits.memory_bytes);
+                let (parts, group_bytes) = (rows.read(&self.spool), self.limits.memory_bytes);
                 self.run.create_file(&folder, |out| file::write(out, &layout, parts, group_bytes))?;
             }
         }
-        self.spool.clear();
+        self.spool = Spool::new(self.spool.directory());
         (self.waiting_files, self.memory_bytes) = (0, 0);
         Ok(())
     }

@@ -1,13 +1,13 @@
 //! Reads and writes a checkpoint as a file in the format of the Go version of TiDB Binlog, the *original*.
 
-use std::fs::{self, File};
-use std::io::{ErrorKind, Write};
+use std::fs;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use binlog_disk::replace_shared_file;
 use binlog_types::{CommitTs, SchemaVersion};
 
-use crate::Checkpoint;
-use crate::Error;
+use crate::{Checkpoint, Error};
 
 /// The file `savepoint`, which holds a checkpoint as three TOML keys. The original ignores the comment with the checksum.
 #[derive(Clone, Debug)]
@@ -39,18 +39,18 @@ impl FileCheckpoint {
     /// # Errors
     /// If a file operation fails. The old checkpoint then remains.
     pub(crate) fn save(&self, checkpoint: &Checkpoint) -> Result<(), Error> {
-        let text = binlog_checksum::add_to_toml(&format!(
+        let text = binlog_disk::checksum::add_to_toml(&format!(
             "consistent = {}\ncommitTS = {}\nschema-version = {}\n",
             checkpoint.consistent,
             checkpoint.commit_ts.as_i64(),
             checkpoint.schema_version
         ));
-        replace_file(&self.path, text.as_bytes()).map_err(|error| self.io_error(error))
+        replace_shared_file(&self.path, text.as_bytes()).map_err(|error| self.io_error(error))
     }
 
     fn parse(&self, text: &str) -> Result<Option<Checkpoint>, Error> {
         let invalid = |line, reason| Error::InvalidSavepoint { path: self.path.clone(), line, reason };
-        binlog_checksum::verify(text.as_bytes())
+        binlog_disk::checksum::verify(text.as_bytes())
             .map_err(|mismatch| Error::ChangedSavepoint { path: self.path.clone(), mismatch })?;
         let mut commit_ts = None;
         let mut schema_version = 0;
@@ -94,16 +94,6 @@ impl FileCheckpoint {
     fn io_error(&self, source: std::io::Error) -> Error {
         Error::SavepointIo { path: self.path.clone(), source }
     }
-}
-
-/// Gives a file its new content durably. After a crash, it has the old or the new one.
-pub(crate) fn replace_file(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
-    let temporary = path.with_added_extension("tmp");
-    let mut file = File::create(&temporary)?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
-    fs::rename(&temporary, path)?;
-    File::open(path.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new(".")))?.sync_all()
 }
 
 #[cfg(test)]

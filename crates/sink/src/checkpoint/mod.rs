@@ -5,6 +5,6 @@ mod file;
 mod fuzz;
 mod json;
 
-pub(crate) use file::{FileCheckpoint, replace_file};
+pub(crate) use file::FileCheckpoint;
 pub use json::checkpoint_of_row;
 pub(crate) use json::{TsMap, checkpoint_json, parse_checkpoint};

@@ -6,7 +6,6 @@ use binlog_types::ClusterId;
 use serde::{Deserialize, Serialize};
 
 use super::list::List;
-use crate::checkpoint::replace_file;
 use crate::{Destination, Error, Session};
 
 /// The version of the format.
@@ -79,9 +78,8 @@ impl Place {
         let text = serde_json::to_string(&Saved { version: VERSION, doubts: list });
         let text = text.map_err(|error| self.error(error.to_string()))?;
         match self {
-            Place::File(path) => {
-                replace_file(path, text.as_bytes()).map_err(|error| self.error(error.to_string()))
-            }
+            Place::File(path) => binlog_disk::replace_shared_file(path, text.as_bytes())
+                .map_err(|error| self.error(error.to_string())),
             Place::Table { destination, schema, table, cluster } => {
                 let mut session = Session::open_with_retry(destination).await?;
                 let (name, text) = (session.quoted_table_name(schema, table), session.text_literal(&text));

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_catalog::{ChangeKind, ColumnType, Event, RowChange, TableBuilder, TableFilter, TableRef, Value};
+use binlog_changes::{MemoryLimits, NetChange};
 use binlog_range::{Bounds, ClusterAccess, RangeSettings, Source};
 use binlog_sink::{GuardedChange, Session};
 use binlog_testkit::{Comparison, Mariadb, SqlServer, assert_same, fixtures};
@@ -17,7 +18,6 @@ use binlog_types::{SchemaVersion, TableId};
 use tokio::time::sleep;
 
 use super::*;
-use crate::net_changes::{MemoryLimits, NetChange};
 use crate::restore::table::{SCHEMA, UNDO_TABLE};
 use crate::undo::UndoScope;
 use crate::undo::tests::{common, destination, events, fill, mark, scope, undo_of};

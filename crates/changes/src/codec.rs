@@ -16,7 +16,7 @@ pub(crate) fn put_row(out: &mut Vec<u8>, row: &Row) {
 }
 
 /// Appends the encoding of a value. Two encodings are equal if and only if the values are identical.
-pub(crate) fn put_value(out: &mut Vec<u8>, value: &Value) {
+pub fn put_value(out: &mut Vec<u8>, value: &Value) {
     let mut put_number = |tag: u8, bits: u64| {
         out.put_u8(tag);
         out.put_u64(bits);
@@ -110,25 +110,25 @@ fn take_value(input: &mut Bytes) -> Option<Option<Value>> {
     }))
 }
 
-pub(super) fn take_u8(input: &mut Bytes) -> Option<u8> {
+pub(crate) fn take_u8(input: &mut Bytes) -> Option<u8> {
     input.try_get_u8().ok()
 }
 
-pub(super) fn take_u32(input: &mut Bytes) -> Option<u32> {
+pub(crate) fn take_u32(input: &mut Bytes) -> Option<u32> {
     input.try_get_u32().ok()
 }
 
-pub(super) fn take_u64(input: &mut Bytes) -> Option<u64> {
+pub(crate) fn take_u64(input: &mut Bytes) -> Option<u64> {
     input.try_get_u64().ok()
 }
 
-pub(super) fn take_bytes(input: &mut Bytes) -> Option<Bytes> {
+pub(crate) fn take_bytes(input: &mut Bytes) -> Option<Bytes> {
     let len = take_u32(input)? as usize;
     (len <= input.len()).then(|| input.split_to(len))
 }
 
 /// Returns about how many bytes a row takes in memory.
-pub(crate) fn row_size(row: &Row) -> usize {
+pub fn row_size(row: &Row) -> usize {
     let heap_bytes = |value: &Option<Value>| match value {
         Some(Value::Text(bytes) | Value::Bytes(bytes)) => bytes.len(),
         Some(Value::Decimal(text)) => text.len(),
@@ -139,13 +139,13 @@ pub(crate) fn row_size(row: &Row) -> usize {
 }
 
 /// Copies the values of a row, as [`copy_value`] does.
-pub(super) fn copy_row(row: &Row) -> Row {
+pub(crate) fn copy_row(row: &Row) -> Row {
     row.iter().map(|value| value.as_ref().map(copy_value)).collect()
 }
 
 /// Deep-copies a value. A value from the stream is a slice of its transaction's buffer, and would keep that whole
 /// buffer in memory.
-pub(crate) fn copy_value(value: &Value) -> Value {
+pub fn copy_value(value: &Value) -> Value {
     let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
     match value {
         Value::Text(bytes) => Value::Text(copy(bytes)),

@@ -6,12 +6,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use binlog_catalog::{ChangeKind, Row, TableRef};
+use binlog_disk::{Span, Spool};
 
-use super::ordered_images::{ImageSource, OrderedImages};
-use super::sorted_run::{RunWriter, SortedRun, StoredImage};
+use super::ordered_images::{ImageSource, OrderedImages, StoredImage};
 use super::transaction_header::TransactionHeader;
-use crate::net_changes::TableVersion;
-use crate::net_changes::codec::put_row;
+use crate::TableVersion;
+use crate::codec::put_row;
+use crate::runs::write_run;
 
 /// The memory that a row takes in addition to its key and its image.
 const ENTRY_BYTES: usize = 112;
@@ -34,15 +35,15 @@ pub(super) fn has_same_definition(known: &mut TableRef, table: &TableRef) -> boo
 
 /// The last image of each changed row of one table, by key.
 #[derive(Debug)]
-pub(crate) struct TableImages {
+pub struct TableImages {
     version: TableVersion,
     /// The columns that a complete row has.
     written_columns: Vec<usize>,
     images: HashMap<Box<[u8]>, StoredImage>,
     /// The memory that `images` take.
-    pub(super) row_bytes: usize,
+    pub row_bytes: usize,
     /// Images that did not fit into memory, the oldest first.
-    runs: Vec<SortedRun>,
+    runs: Vec<Span>,
     pub(super) file_bytes: u64,
     change_count: u64,
     pub(super) insert_count: u64,
@@ -74,12 +75,13 @@ impl TableImages {
         }
     }
 
-    pub(crate) fn table(&self) -> &TableRef {
+    /// The table whose rows these are.
+    pub fn table(&self) -> &TableRef {
         &self.version.table
     }
 
     /// The number of changes that were added.
-    pub(crate) fn change_count(&self) -> u64 {
+    pub fn change_count(&self) -> u64 {
         self.change_count
     }
 
@@ -94,7 +96,7 @@ impl TableImages {
 
     /// Whether the change has all the values needed to write its row. If not, some values exist only in the
     /// destination.
-    pub(super) fn is_complete(&self, kind: &ChangeKind) -> bool {
+    pub fn is_complete(&self, kind: &ChangeKind) -> bool {
         let has_all =
             |row: &Row| self.written_columns.iter().all(|index| matches!(row.get(*index), Some(Some(_))));
         match kind {
@@ -151,14 +153,11 @@ impl TableImages {
         }
     }
 
-    /// Writes the in-memory images to `file` as a run. Returns the run's start and end offsets.
-    fn write_run(&self, file: &mut RunWriter) -> io::Result<(u64, u64)> {
+    /// Writes the in-memory images as a run.
+    fn write_run(&self, spool: &mut Spool) -> io::Result<Span> {
         let mut images: Vec<(&Box<[u8]>, &StoredImage)> = self.images.iter().collect();
         images.sort_unstable_by_key(|(key, _)| *key);
-        for (key, image) in images {
-            file.write(key, image)?;
-        }
-        Ok(file.end_run())
+        write_run(spool, images.into_iter().map(|(key, image)| (key, image.tag(), &image.row)))
     }
 
     /// Returns the images in the order in which they must be written: first all deletes, then all other rows, each by
@@ -166,7 +165,7 @@ impl TableImages {
     ///
     /// Usually returns one list. If the in-memory images cannot be added to the temporary files, they form a second
     /// list. Its images are newer, so submit the first list before writing the second.
-    pub(crate) fn into_ordered(mut self, temp_dir: &Path) -> Vec<OrderedImages> {
+    pub fn into_ordered(mut self, temp_dir: &Path) -> Vec<OrderedImages> {
         if !self.runs.is_empty()
             && let Err(error) = move_to_file([&mut self], temp_dir)
         {
@@ -197,12 +196,10 @@ pub(super) fn move_to_file<'a>(
 ) -> io::Result<()> {
     let tables: Vec<&mut TableImages> =
         tables.into_iter().filter(|images| !images.images.is_empty()).collect();
-    let mut file = RunWriter::create(temp_dir)?;
-    let places: Vec<(u64, u64)> =
-        tables.iter().map(|images| images.write_run(&mut file)).collect::<io::Result<_>>()?;
-    let new_run = file.finish()?;
-    for (images, place) in tables.into_iter().zip(places) {
-        let run = new_run(place);
+    let mut spool = Spool::create(temp_dir)?;
+    let runs: Vec<Span> =
+        tables.iter().map(|images| images.write_run(&mut spool)).collect::<io::Result<_>>()?;
+    for (images, run) in tables.into_iter().zip(runs) {
         images.file_bytes += run.len();
         images.runs.push(run);
         (images.images, images.row_bytes) = (HashMap::new(), 0);

@@ -5,27 +5,61 @@ use std::io;
 use std::vec::IntoIter;
 
 use binlog_catalog::{ChangeKind, Row, RowChange, TableRef, Transaction};
+use binlog_disk::Span;
 use bytes::Bytes;
 
-use super::sorted_run::{RunMerge, SortedRun, StoredImage};
 use super::transaction_header::TransactionHeader;
-use crate::net_changes::codec::take_row;
+use crate::codec::take_row;
+use crate::runs::{Merge, damaged};
 
 /// The maximum number of rows in a transaction for the sink. It is large enough to fill the sink's statements on all
 /// connections.
 const MAX_ROWS: usize = 32_768;
 /// A transaction for the sink ends once its rows reach this size.
-pub(crate) const MAX_BYTES: usize = 8 << 20;
+pub const MAX_BYTES: usize = 8 << 20;
 
-/// Decodes a row that [`put_row`](crate::net_changes::codec::put_row) has encoded.
+const IS_NEW: u8 = 1;
+const IS_DELETED: u8 = 2;
+
+/// The last image of a row, as bytes.
+#[derive(Debug)]
+pub(super) struct StoredImage {
+    /// The row did not exist before its first change.
+    pub is_new: bool,
+    /// The last change deleted the row. `row` is its image before that.
+    pub(super) is_deleted: bool,
+    /// Encoded by [`put_row`](crate::codec::put_row).
+    pub row: Box<[u8]>,
+}
+
+impl StoredImage {
+    /// The tag of the image in a run.
+    pub(super) fn tag(&self) -> u8 {
+        (IS_NEW * u8::from(self.is_new)) | (IS_DELETED * u8::from(self.is_deleted))
+    }
+}
+
+/// Returns the last image of the next deleted row if `is_deleted`, otherwise of the next row that still exists.
+fn next_merged(merge: &mut Merge, is_deleted: bool) -> io::Result<Option<StoredImage>> {
+    let mut first_tag = None;
+    while let Some(entry) = merge.next(|tag, is_last| is_last && (tag & IS_DELETED != 0) == is_deleted)? {
+        let is_new = *first_tag.get_or_insert(entry.tag) & IS_NEW != 0;
+        if let Some(row) = entry.value {
+            return Ok(Some(StoredImage { is_new, is_deleted, row: row.into() }));
+        }
+        first_tag = first_tag.filter(|_| !entry.is_last);
+    }
+    Ok(None)
+}
+
+/// Decodes a row that [`put_row`](crate::codec::put_row) has encoded.
 pub(super) fn decode_row(bytes: Box<[u8]>) -> io::Result<Row> {
-    take_row(&mut Bytes::from(bytes))
-        .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "another program changed a temporary file"))
+    take_row(&mut Bytes::from(bytes)).ok_or_else(damaged)
 }
 
 /// The last images of a table, in the order in which they must be written.
 #[derive(Debug)]
-pub(crate) struct OrderedImages {
+pub struct OrderedImages {
     pub(super) table: TableRef,
     pub(super) transaction: TransactionHeader,
     pub(super) source: ImageSource,
@@ -37,8 +71,8 @@ pub(super) enum ImageSource {
     /// The runs are read in two passes: first the deletes, then all other rows. `merge` is the reader of the current
     /// pass.
     Files {
-        runs: Vec<SortedRun>,
-        merge: Option<RunMerge>,
+        runs: Vec<Span>,
+        merge: Option<Merge>,
         only_deletes: bool,
     },
 }
@@ -52,9 +86,9 @@ impl ImageSource {
         loop {
             let open_merge = match merge {
                 Some(open_merge) => open_merge,
-                None => merge.insert(RunMerge::open(runs)?),
+                None => merge.insert(Merge::open(runs)?),
             };
-            let image = open_merge.next_image(*only_deletes)?;
+            let image = next_merged(open_merge, *only_deletes)?;
             if image.is_some() || !*only_deletes {
                 return Ok(image);
             }
@@ -65,7 +99,7 @@ impl ImageSource {
 
 impl OrderedImages {
     /// Returns the next images as a transaction for the sink, with the size of its rows. `None`: there are no more.
-    pub(crate) fn next_transaction(&mut self) -> io::Result<Option<(Transaction, usize)>> {
+    pub fn next_transaction(&mut self) -> io::Result<Option<(Transaction, usize)>> {
         let (mut changes, mut bytes) = (Vec::new(), 0);
         while changes.len() < MAX_ROWS && bytes < MAX_BYTES {
             let Some(StoredImage { is_new, is_deleted, row }) = self.source.next_image()? else { break };

@@ -12,7 +12,7 @@ use binlog_types::TableId;
 use super::ordered_images::decode_row;
 use super::table_images::has_same_definition;
 use super::transaction_header::TransactionHeader;
-use crate::net_changes::codec::put_row;
+use crate::codec::put_row;
 
 /// The memory that a row takes in addition to its values.
 const ENTRY_BYTES: usize = 128;
@@ -23,8 +23,8 @@ const ENTRY_BYTES: usize = 128;
 pub(super) struct KeylessRows {
     tables: BTreeMap<TableId, KeylessTable>,
     /// The memory that the rows take.
-    pub(super) row_bytes: usize,
-    pub(super) change_count: u64,
+    pub row_bytes: usize,
+    pub change_count: u64,
     pub(super) insert_count: u64,
     /// The header of the transaction with the latest change. `chunk.through` is the number of that change.
     last_transaction: Option<TransactionHeader>,

@@ -5,7 +5,7 @@
 use binlog_catalog::{Row, Transaction};
 
 use crate::error::Error;
-use crate::net_changes::{Image, MemoryLimits, NetChangeBuilder};
+use crate::{Image, MemoryLimits, NetChangeBuilder};
 
 /// The net change of one row.
 #[derive(Debug)]
@@ -27,7 +27,7 @@ pub fn net_changes(transactions: &[Transaction]) -> Result<Vec<NetRow>, Error> {
         }
     }
     let mut rows = Vec::new();
-    builder.finish()?.for_each(|_, net| {
+    builder.finish()?.for_each::<Error>(|_, net| {
         let row = |image: &Option<Image>| image.as_ref().map(|image| image.row.clone());
         rows.push(NetRow {
             before: row(&net.before),

@@ -25,7 +25,7 @@ type Contents = BTreeMap<String, (Option<Row>, Option<Row>, i64, u64)>;
 fn contents(mut net_changes: NetChanges) -> Contents {
     let mut out = BTreeMap::new();
     net_changes
-        .for_each(|versions, net| {
+        .for_each::<Error>(|versions, net| {
             // A row that came and went again is nowhere.
             let Some(image) = net.after.as_ref().or(net.before.as_ref()) else { return Ok(()) };
             let version = versions.get(image.version).expect("a version");
@@ -87,13 +87,13 @@ proptest! {
     fn temporary_files_change_nothing(
         steps in proptest::collection::vec(any::<(u8, u8, u8, bool)>(), 1..200),
         keyed in any::<bool>(),
+        memory in 0..12_000_usize,
     ) {
         let changes = history(&steps);
         let table = table(keyed);
         let (roomy, spilled) = combine(&changes, &table, 1 << 30);
         prop_assert!(!spilled);
-        // A part of the files may hold as many rows as there are.
-        let (tight, _) = combine(&changes, &table, 12_000);
+        let (tight, _) = combine(&changes, &table, memory);
         prop_assert_eq!(tight, roomy);
     }
 }
@@ -107,13 +107,29 @@ fn a_changed_key_is_a_delete_and_an_insert() {
 }
 
 #[test]
-fn too_many_rows_for_the_memory_are_a_typed_error() {
-    let changes: Vec<_> = (0..5000).map(|id| (ChangeKind::Insert(row(id, 1)), true)).collect();
-    let mut builder = NetChangeBuilder::new(MemoryLimits { max_bytes: 5_000, ..MemoryLimits::default() });
-    for (at, (kind, selected)) in (1u64..).zip(&changes) {
-        let change = RowChange { table: table(true), kind: kind.clone() };
-        builder.add_change(CommitTs::new(at), &change, *selected).unwrap();
+fn rows_may_take_a_thousand_times_the_memory() {
+    let changes: Vec<_> =
+        (0..10_000).map(|id| (ChangeKind::Insert(row(id % 5000, id as u8)), true)).collect();
+    let (tight, spilled) = combine(&changes, &table(true), 2_000);
+    assert!(spilled && tight.len() == 5000);
+    assert_eq!(tight, combine(&changes, &table(true), 1 << 30).0);
+}
+
+/// The order of 75773d9e, in which an interrupted undo has counted its rows.
+#[test]
+fn rows_from_temporary_files_keep_their_released_order() {
+    let (table, mut ids) = (table(true), Vec::new());
+    let mut builder = NetChangeBuilder::new(MemoryLimits { max_bytes: 3_000, ..MemoryLimits::default() });
+    for id in 0..16 {
+        let change = RowChange { table: table.clone(), kind: ChangeKind::Insert(row(id, 1)) };
+        builder.add_change(CommitTs::new(id as u64 + 1), &change, true).unwrap();
     }
-    let error = builder.finish().unwrap().for_each(|_, _| Ok(())).unwrap_err();
-    assert!(matches!(error, Error::TooManyRows { .. }), "{error}");
+    let mut net_changes = builder.finish().unwrap();
+    assert!(net_changes.has_temporary_files());
+    let note = |_: &TableVersions, net: &NetChange| {
+        ids.push(net.last_commit_ts.raw() - 1);
+        Ok::<_, Error>(())
+    };
+    net_changes.for_each(note).unwrap();
+    assert_eq!(ids, [8, 0, 6, 15, 10, 7, 11, 13, 1, 5, 9, 4, 3, 12, 2, 14]);
 }

@@ -4,24 +4,28 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use binlog_catalog::{Row, Table, TableRef};
-use binlog_sink::key_columns;
 use binlog_types::TableId;
 
-use super::codec::{is_same_value, put_value};
-use super::net::VersionId;
+use crate::codec::{is_same_value, put_value};
 
+/// The index of a version in [`TableVersions`].
+pub type VersionId = u32;
+
+/// One definition of a table, with the columns that identify its rows.
 #[derive(Debug)]
-pub(crate) struct TableVersion {
-    pub(crate) table: TableRef,
+pub struct TableVersion {
+    /// The definition.
+    pub table: TableRef,
     /// The indexes of the key's columns. `None`: the table is keyless.
-    pub(crate) key: Option<Vec<usize>>,
+    pub key: Option<Vec<usize>>,
     /// The indexes of the columns that identify a row: those of the key, or else all columns that are not generated.
     identity_columns: Vec<usize>,
 }
 
 impl TableVersion {
-    pub(crate) fn new(table: &TableRef) -> Self {
-        let key = key_columns(&table.table);
+    /// Finds the columns that identify the rows of `table`.
+    pub fn new(table: &TableRef) -> Self {
+        let key = table.table.key_columns();
         let writable_columns = || {
             let columns = table.table.columns.iter().enumerate();
             columns.filter(|(_, column)| column.is_writable()).map(|(index, _)| index).collect()
@@ -31,7 +35,7 @@ impl TableVersion {
     }
 
     /// Returns bytes that identify a row among the rows of all tables.
-    pub(crate) fn row_key(&self, row: &Row) -> Vec<u8> {
+    pub fn row_key(&self, row: &Row) -> Vec<u8> {
         let mut out = Vec::with_capacity(32);
         out.extend_from_slice(&self.table.table.id.0.to_be_bytes());
         self.put_identity(&mut out, row);
@@ -49,7 +53,7 @@ impl TableVersion {
     }
 
     /// Whether the columns that identify a row have the same values in both.
-    pub(crate) fn is_same_row(&self, a: &Row, b: &Row) -> bool {
+    pub fn is_same_row(&self, a: &Row, b: &Row) -> bool {
         self.identity_columns.iter().all(|index| match (a.get(*index), b.get(*index)) {
             (Some(Some(a)), Some(Some(b))) => is_same_value(a, b),
             (Some(Some(_)), _) | (_, Some(Some(_))) => false,
@@ -63,7 +67,7 @@ impl TableVersion {
     }
 
     /// Whether the same columns identify rows in both versions. Only then can a row be followed from one to the other.
-    pub(crate) fn same_identity(&self, other: &TableVersion) -> bool {
+    pub fn same_identity(&self, other: &TableVersion) -> bool {
         let columns = |version: &TableVersion| -> Option<Vec<(i64, u8)>> {
             let column = |index: &usize| version.table.table.columns.get(*index).map(|c| (c.id, c.ty.tp));
             version.identity_columns.iter().map(column).collect()
@@ -72,7 +76,7 @@ impl TableVersion {
     }
 
     /// Returns the names of the key's columns as text for a message.
-    pub(crate) fn key_text(&self) -> String {
+    pub fn key_text(&self) -> String {
         let name = |index: &usize| self.table.table.columns.get(*index).map(|c| c.name.as_str());
         let names: Vec<&str> = self.identity_columns.iter().filter_map(name).collect();
         if self.key.is_some() { format!("({})", names.join(", ")) } else { "no key".to_owned() }
@@ -81,7 +85,7 @@ impl TableVersion {
 
 /// All versions that were added so far. Their ids are indexes of `list`.
 #[derive(Debug, Default)]
-pub(crate) struct TableVersions {
+pub struct TableVersions {
     list: Vec<TableVersion>,
     /// The index of the most recently used version. Cached, because consecutive changes often have the same version.
     last_index: usize,
@@ -89,7 +93,7 @@ pub(crate) struct TableVersions {
 
 impl TableVersions {
     /// Adds the version if it is new. Returns its id.
-    pub(crate) fn add(&mut self, table: &TableRef) -> VersionId {
+    pub fn add(&mut self, table: &TableRef) -> VersionId {
         let is_same = |version: &TableVersion| {
             Arc::ptr_eq(&version.table.table, &table.table) && *version.table.schema == *table.schema
         };
@@ -106,7 +110,7 @@ impl TableVersions {
     }
 
     /// Returns the keyless tables whose columns changed, so that their versions identify rows by different columns.
-    pub(crate) fn altered_keyless_tables(&self) -> HashSet<TableId> {
+    pub fn altered_keyless_tables(&self) -> HashSet<TableId> {
         let mut first_versions: HashMap<TableId, &TableVersion> = HashMap::new();
         let keyless = self.list.iter().filter(|version| version.key.is_none());
         let id = |version: &TableVersion| version.table.table.id;
@@ -115,11 +119,13 @@ impl TableVersions {
         altered.map(id).collect()
     }
 
-    pub(crate) fn get(&self, id: VersionId) -> Option<&TableVersion> {
+    /// The version with this id.
+    pub fn get(&self, id: VersionId) -> Option<&TableVersion> {
         self.list.get(id as usize)
     }
 
-    pub(crate) fn table(&self, id: VersionId) -> Option<&Arc<Table>> {
+    /// The definition of the version with this id.
+    pub fn table(&self, id: VersionId) -> Option<&Arc<Table>> {
         self.get(id).map(|version| &version.table.table)
     }
 }

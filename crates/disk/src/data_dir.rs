@@ -1,21 +1,17 @@
-//! Locks data directories, and replaces files in them safely.
+//! Locks the data directory of a pump or a drainer.
 
-use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io::{self, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::fs::{File, OpenOptions};
+use std::io;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
+
+use crate::durable::create_dir;
+use crate::lock::FileLock;
 
 /// An exclusive lock on a data directory. Released on drop, or when the process exits.
 #[derive(Debug)]
 pub struct DirLock {
-    file: File,
-}
-
-impl Drop for DirLock {
-    fn drop(&mut self) {
-        // Closing the file is not enough: a child process that is just starting has it open, too.
-        let _ = self.file.unlock();
-    }
+    _lock: FileLock,
 }
 
 /// Why a directory cannot be locked.
@@ -48,11 +44,8 @@ impl DirLock {
         let mut options = OpenOptions::new();
         options.create(true).truncate(false).write(true).mode(0o600);
         let file = options.open(&path).map_err(file_error("open", &path))?;
-        match file.try_lock() {
-            Ok(()) => Ok(DirLock { file }),
-            Err(TryLockError::WouldBlock) => Err(DirLockError::InUse(dir.to_owned())),
-            Err(TryLockError::Error(cause)) => Err(file_error("lock", &path)(cause)),
-        }
+        let lock = FileLock::exclusive(file).map_err(file_error("lock", &path))?;
+        lock.map(|lock| DirLock { _lock: lock }).ok_or_else(|| DirLockError::InUse(dir.to_owned()))
     }
 }
 
@@ -60,14 +53,7 @@ impl DirLock {
 /// directory.
 #[derive(Debug)]
 pub struct ReadLock {
-    file: Option<File>,
-}
-
-impl Drop for ReadLock {
-    fn drop(&mut self) {
-        // See `DirLock`.
-        let _ = self.file.as_ref().map(File::unlock);
-    }
+    _lock: Option<FileLock>,
 }
 
 impl ReadLock {
@@ -80,61 +66,21 @@ impl ReadLock {
         let parent = dir.parent().filter(|_| dir.file_name().is_some_and(|name| name == "binlog"));
         for dir in [Some(dir), parent].into_iter().flatten() {
             let Ok(file) = File::open(dir.join(".lock")) else { continue };
-            match file.try_lock_shared() {
-                Ok(()) => return Ok(ReadLock { file: Some(file) }),
-                Err(TryLockError::WouldBlock) => return Err(DirLockError::InUse(dir.to_owned())),
+            match FileLock::shared(file) {
+                Ok(None) => return Err(DirLockError::InUse(dir.to_owned())),
+                Ok(lock) => return Ok(ReadLock { _lock: lock }),
                 // The file system does not support locks, so no pump can hold one.
-                Err(TryLockError::Error(_)) => {}
+                Err(_) => {}
             }
         }
-        Ok(ReadLock { file: None })
+        Ok(ReadLock { _lock: None })
     }
-}
-
-/// Returns the name of this machine.
-pub fn hostname() -> io::Result<String> {
-    fs::read_to_string("/proc/sys/kernel/hostname").map(|name| name.trim().to_owned())
-}
-
-/// Creates a directory and its missing parents durably, with mode 0700.
-///
-/// # Errors
-/// When the file system fails.
-pub fn create_dir(dir: &Path) -> io::Result<()> {
-    let missing: Vec<&Path> =
-        dir.ancestors().take_while(|dir| !dir.as_os_str().is_empty() && !dir.exists()).collect();
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
-    // The name of a directory is in its parent. Without it, a power failure loses all files below.
-    missing.into_iter().try_for_each(|dir| File::open(dir.join(".."))?.sync_all())
-}
-
-/// Replaces a file, with mode 0600. After a crash, the file has either its old or its new content. When this
-/// returns, the new content is durable.
-///
-/// # Errors
-/// When the file system fails. The file is unchanged, unless only the final sync of the directory failed.
-pub fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let temporary = path.with_added_extension("tmp");
-    let mut file = OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(&temporary)?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
-    fs::rename(&temporary, path)?;
-    // Sync the directory to make the rename durable.
-    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-    File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
-}
-
-/// Creates a temporary directory in `parent` that only this user can open. Use it for everything that holds rows.
-///
-/// # Errors
-/// If the directory cannot be created.
-pub fn private_temp_dir(parent: &Path, prefix: &str) -> io::Result<tempfile::TempDir> {
-    let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);
-    tempfile::Builder::new().prefix(prefix).permissions(private).tempdir_in(parent)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]
@@ -163,15 +109,5 @@ mod tests {
         drop(writer);
         let (_one, _two) = (ReadLock::take(&path).unwrap(), ReadLock::take(&inner).unwrap());
         assert!(matches!(DirLock::take(&path), Err(DirLockError::InUse(_))));
-    }
-
-    #[test]
-    fn a_file_is_replaced_whole() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("a.json");
-        replace_file(&path, b"old and long").unwrap();
-        replace_file(&path, b"new").unwrap();
-        assert_eq!(fs::read(&path).unwrap(), b"new");
-        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "nothing else stays");
     }
 }

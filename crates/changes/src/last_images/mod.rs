@@ -5,7 +5,6 @@
 
 mod keyless_rows;
 mod ordered_images;
-mod sorted_run;
 mod table_images;
 #[cfg(test)]
 mod tests;
@@ -18,12 +17,13 @@ use binlog_catalog::{Chunk, RowChange, TableRef, Transaction};
 use binlog_types::{RecordId, TableId};
 
 use self::keyless_rows::KeylessRows;
-pub(super) use self::ordered_images::MAX_BYTES;
-pub(super) use self::table_images::TableImages;
 use self::table_images::move_to_file;
 use self::transaction_header::TransactionHeader;
+use crate::MemoryLimits;
 use crate::error::Error;
-use crate::net_changes::MemoryLimits;
+
+pub use self::ordered_images::{MAX_BYTES, OrderedImages};
+pub use self::table_images::TableImages;
 
 /// Write all images to the destination when the temporary files exceed this multiple of the memory limit.
 const MAX_FILES_FACTOR: u64 = 16;
@@ -35,7 +35,7 @@ const MAX_KEYLESS_BYTES: usize = 64 << 20;
 
 /// An action that the caller must take for changes that cannot be collected. Steps must run in order.
 #[derive(Debug)]
-pub(super) enum Step {
+pub enum Step {
     /// Write the images of this table.
     Write(Box<TableImages>),
     /// Apply these changes as they are.
@@ -44,7 +44,7 @@ pub(super) enum Step {
 
 /// The last images of all tables.
 #[derive(Debug)]
-pub(super) struct LastImages {
+pub struct LastImages {
     limits: MemoryLimits,
     /// The image sets, by a sequence number in creation order. A table has several sets if its definition changed
     /// without a DDL.
@@ -56,8 +56,8 @@ pub(super) struct LastImages {
     /// to the same table.
     last_changed: u64,
     row_bytes: usize,
-    /// The temporary files have no more room, so all images should be written now.
-    is_disk_full: bool,
+    /// Writing a temporary file has failed, so all images should be written now.
+    cannot_spill: bool,
     /// Whether the warning about the temporary files has been logged.
     has_warned: bool,
     keyless_rows: KeylessRows,
@@ -66,7 +66,8 @@ pub(super) struct LastImages {
 }
 
 impl LastImages {
-    pub(super) fn new(limits: MemoryLimits, applied_keyless: (RecordId, u64)) -> Self {
+    /// Starts without images. `applied_keyless` is the last change of a keyless table that an earlier run has applied.
+    pub fn new(limits: MemoryLimits, applied_keyless: (RecordId, u64)) -> Self {
         LastImages {
             limits,
             tables: BTreeMap::new(),
@@ -74,7 +75,7 @@ impl LastImages {
             next_number: 0,
             last_changed: 0,
             row_bytes: 0,
-            is_disk_full: false,
+            cannot_spill: false,
             has_warned: false,
             keyless_rows: KeylessRows::default(),
             applied_keyless,
@@ -83,7 +84,7 @@ impl LastImages {
 
     /// Collects the changes of a transaction. Returns steps for the changes that cannot be collected: those that must
     /// preserve a value that exists only in the destination, and those whose order matters.
-    pub(super) fn add_transaction(&mut self, mut transaction: Transaction) -> Result<Vec<Step>, Error> {
+    pub fn add_transaction(&mut self, mut transaction: Transaction) -> Result<Vec<Step>, Error> {
         let mut steps = Steps::new(&transaction);
         let changes = std::mem::take(&mut transaction.changes);
         let mut header = TransactionHeader::of(&transaction);
@@ -113,17 +114,19 @@ impl LastImages {
                 steps.apply(number, change);
             }
         }
-        if self.row_bytes > self.limits.max_bytes && !self.is_disk_full {
+        if self.row_bytes > self.limits.max_bytes && !self.cannot_spill {
             self.move_to_file();
         }
         Ok(steps.finish())
     }
 
-    pub(super) fn file_error(&self, source: io::Error) -> Error {
-        Error::TemporaryFile { directory: self.limits.temp_dir.clone(), source }
+    /// Adds the directory of the temporary files to an error.
+    pub fn file_error(&self, source: io::Error) -> Error {
+        Error { directory: self.limits.temp_dir.clone(), source }
     }
 
-    pub(super) fn limits(&self) -> &MemoryLimits {
+    /// The limits that this value was made with.
+    pub fn limits(&self) -> &MemoryLimits {
         &self.limits
     }
 
@@ -147,7 +150,7 @@ impl LastImages {
         match move_to_file(self.tables.values_mut(), &self.limits.temp_dir) {
             Ok(()) => self.row_bytes = 0,
             Err(error) => {
-                self.is_disk_full = true;
+                self.cannot_spill = true;
                 if !std::mem::replace(&mut self.has_warned, true) {
                     let directory = self.limits.temp_dir.display();
                     tracing::warn!(%error, %directory, "cannot write rows to temporary files; the restore goes on, but writes rows more often and takes longer (-temp-dir chooses another directory)");
@@ -158,43 +161,43 @@ impl LastImages {
 
     /// Takes the changes of keyless tables, as one transaction. `None`: there are none. Submit them before any later
     /// event, because the sink's row progress for that event would mark them as applied.
-    pub(super) fn take_keyless(&mut self) -> Result<Option<Transaction>, Error> {
+    pub fn take_keyless(&mut self) -> Result<Option<Transaction>, Error> {
         self.keyless_rows.take().map_err(|source| self.file_error(source))
     }
 
     /// Whether the changes of keyless tables should be written now: they use too much memory, or nearly all of them are
     /// inserts.
-    pub(super) fn has_many_keyless_rows(&self) -> bool {
+    pub fn has_many_keyless_rows(&self) -> bool {
         let rows = &self.keyless_rows;
         rows.row_bytes > MAX_KEYLESS_BYTES.min(self.limits.max_bytes / 4)
             || is_mostly_inserted(rows.insert_count, rows.change_count)
     }
 
     /// Whether some images are in temporary files.
-    pub(super) fn has_files(&self) -> bool {
+    pub fn has_files(&self) -> bool {
         self.tables.values().any(|images| images.file_bytes > 0)
     }
 
     /// Whether all images should be written now, because the temporary files are large or have no more room.
-    pub(super) fn is_full(&self) -> bool {
+    pub fn is_full(&self) -> bool {
         let file_bytes: u64 = self.tables.values().map(|images| images.file_bytes).sum();
-        self.is_disk_full || file_bytes > (self.limits.max_bytes as u64).saturating_mul(MAX_FILES_FACTOR)
+        self.cannot_spill || file_bytes > (self.limits.max_bytes as u64).saturating_mul(MAX_FILES_FACTOR)
     }
 
     /// Takes the images of some tables, in the order in which they must be written.
-    pub(super) fn take_tables(&mut self, is_taken: impl Fn(&TableImages) -> bool) -> Vec<TableImages> {
+    pub fn take_tables(&mut self, is_taken: impl Fn(&TableImages) -> bool) -> Vec<TableImages> {
         let taken: Vec<u64> =
             self.tables.iter().filter(|(_, images)| is_taken(images)).map(|(number, _)| *number).collect();
         self.newest.retain(|_, number| taken.binary_search(number).is_err());
         let images: Vec<TableImages> = taken.iter().filter_map(|number| self.tables.remove(number)).collect();
         self.row_bytes -= images.iter().map(|images| images.row_bytes).sum::<usize>();
-        self.is_disk_full &= !self.tables.is_empty();
+        self.cannot_spill &= !self.tables.is_empty();
         images
     }
 
     /// Takes the images of tables whose changes are mostly inserts. Waiting for more changes to these rows saves
     /// little, and writing them now overlaps with reading.
-    pub(super) fn take_inserted_rows(&mut self) -> Vec<TableImages> {
+    pub fn take_inserted_rows(&mut self) -> Vec<TableImages> {
         let is_inserted =
             |images: &TableImages| is_mostly_inserted(images.insert_count, images.change_count());
         if !self.tables.values().any(is_inserted) {
@@ -235,14 +238,14 @@ impl Steps {
     }
 
     fn write(&mut self, images: TableImages) {
-        self.end_transaction();
+        self.end_chunk();
         self.steps.push(Step::Write(Box::new(images)));
     }
 
     /// Adds a transaction after the changes so far.
     fn apply_transaction(&mut self, transaction: Option<Transaction>) {
         if let Some(transaction) = transaction {
-            self.end_transaction();
+            self.end_chunk();
             self.steps.push(Step::Apply(transaction));
         }
     }
@@ -252,7 +255,7 @@ impl Steps {
     /// starts a new chunk.
     fn apply(&mut self, number: u64, change: RowChange) {
         if self.last_number + 1 != number {
-            self.end_transaction();
+            self.end_chunk();
         }
         if self.changes.is_empty() {
             self.header.chunk.before = number - 1;
@@ -263,7 +266,7 @@ impl Steps {
 
     /// Ends the current chunk. Always sets `through` to the chunk's last change, because the rest of the transaction
     /// may be collected instead of applied.
-    fn end_transaction(&mut self) {
+    fn end_chunk(&mut self) {
         if !self.changes.is_empty() {
             let chunk = Chunk { through: Some(self.last_number), ..self.header.chunk };
             let header = TransactionHeader { chunk, ..self.header };
@@ -272,7 +275,7 @@ impl Steps {
     }
 
     fn finish(mut self) -> Vec<Step> {
-        self.end_transaction();
+        self.end_chunk();
         self.steps
     }
 }

@@ -2,9 +2,9 @@
 //!
 //! A closed file has its final name, which ends with the commit_ts of its first record. Its bytes no longer change.
 
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{self, OpenOptions};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use binlog_bucket::{Bucket, Object};
@@ -31,18 +31,14 @@ pub(crate) fn close_file(path: &Path, index: u64, first: CommitTs) -> Result<Fil
     let time = Timestamp::from_millisecond(first.ts().physical() as i64).unwrap_or_default();
     let text = format!("{}-{first}", FileName::new(index, TimeZone::UTC.to_datetime(time)));
     let closed = path.with_file_name(&text);
-    let rename = || {
-        fs::rename(path, &closed)?;
-        File::open(path.parent().unwrap_or(path))?.sync_all()
-    };
-    rename().map_err(Error::writing(path))?;
+    binlog_disk::rename(path, &closed).map_err(Error::writing(path))?;
     Ok(FileInfo { path: closed, name: FileName { index, first: Some(first), text }, first: Some(first) })
 }
 
 /// Prepares `dir` for a new writer. Afterwards it has only copies of the last objects, which tell the writer where to
 /// continue. Returns their paths.
 pub(crate) fn prepare(dir: &Path, bucket: &Bucket) -> Result<Vec<PathBuf>, Error> {
-    DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(Error::writing(dir))?;
+    binlog_disk::create_dir(dir).map_err(Error::writing(dir))?;
     let files = list_files(dir)?;
     let mut objects: Vec<FileName> = list_objects(bucket)?.into_iter().map(|(name, _)| name).collect();
     // The store may still complete the upload that the last process began. So upload the same file, and not another one

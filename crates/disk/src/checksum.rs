@@ -1,8 +1,6 @@
 //! Adds a line with a checksum to a small text file, and checks it. Without it, a flipped bit turns a number into another
 //! valid number.
 //!
-//! This crate is internal: its items may change in any release.
-//!
 //! The checksum covers all other lines. A file without this line is accepted: the original and earlier versions write
 //! none, and an operator deletes it to edit the file.
 

@@ -2,44 +2,28 @@
 //!
 //! The table and the key identify a row. A change of the key counts as the deletion of one row and the insertion of
 //! another. In a keyless table, all values together identify a row, and its copies are counted. Net changes that exceed
-//! the memory limit spill to temporary files, partitioned by the hash of the key. They are later merged one file at a
-//! time.
+//! the memory limit go to temporary files.
 
-pub(crate) mod codec;
 mod net;
 mod temporary_files;
-mod versions;
 
 use std::cmp::Reverse;
-use std::path::PathBuf;
 
 use binlog_catalog::{ChangeKind, Row, RowChange, TableRef};
 use binlog_types::CommitTs;
 
-use net::{ENTRY_BYTES, NetChangeMap};
-pub(crate) use net::{Image, NetChange, VersionId};
-use temporary_files::TemporaryFiles;
-pub(crate) use versions::{TableVersion, TableVersions};
-
+use crate::codec;
 use crate::error::Error;
+use crate::limits::MemoryLimits;
+use crate::versions::{TableVersions, VersionId};
+use net::{ENTRY_BYTES, NetChangeMap};
+use temporary_files::TemporaryFiles;
 
-/// The memory limit for rows, and the directory for the rows that exceed it.
-#[derive(Clone, Debug)]
-pub struct MemoryLimits {
-    /// Above about this many bytes, rows go to temporary files.
-    pub max_bytes: usize,
-    /// The directory for temporary files.
-    pub temp_dir: PathBuf,
-}
+pub use net::{Image, NetChange, UnselectedChanges};
 
-impl Default for MemoryLimits {
-    fn default() -> Self {
-        MemoryLimits { max_bytes: 512 << 20, temp_dir: std::env::temp_dir() }
-    }
-}
-
+/// Collects changes, and combines those of each row.
 #[derive(Debug)]
-pub(crate) struct NetChangeBuilder {
+pub struct NetChangeBuilder {
     limits: MemoryLimits,
     versions: TableVersions,
     /// The net changes in memory, by key.
@@ -50,7 +34,8 @@ pub(crate) struct NetChangeBuilder {
 }
 
 impl NetChangeBuilder {
-    pub(crate) fn new(limits: MemoryLimits) -> Self {
+    /// Starts without changes.
+    pub fn new(limits: MemoryLimits) -> Self {
         NetChangeBuilder {
             limits,
             versions: TableVersions::default(),
@@ -62,7 +47,7 @@ impl NetChangeBuilder {
 
     /// Adds a change. Call this in stream order. An unselected change is a conflict if it follows a selected change of
     /// the same row. Otherwise it has no effect on the result.
-    pub(crate) fn add_change(
+    pub fn add_change(
         &mut self,
         commit_ts: CommitTs,
         change: &RowChange,
@@ -97,7 +82,8 @@ impl NetChangeBuilder {
         }
     }
 
-    pub(crate) fn add_copies(&mut self, table: &TableRef, row: &Row, copies: i64) -> Result<(), Error> {
+    /// Adds copies of a row to a keyless table. A negative number removes them.
+    pub fn add_copies(&mut self, table: &TableRef, row: &Row, copies: i64) -> Result<(), Error> {
         let version_id = self.versions.add(table);
         let Some(version) = self.versions.get(version_id) else { return Ok(()) };
         self.add_key_change(KeyChange {
@@ -150,18 +136,17 @@ impl NetChangeBuilder {
                     directory = %self.limits.temp_dir.display(),
                     "the rows need more memory than -memory allows, and go to temporary files"
                 );
-                self.temporary_files.insert(TemporaryFiles::new(&self.limits.temp_dir)?)
+                self.temporary_files.insert(TemporaryFiles::new(&self.limits.temp_dir))
             }
         };
-        for (key, net) in self.rows.drain() {
-            files.write(&key, &net)?;
-        }
+        files.write(&self.rows)?;
+        self.rows.clear();
         self.row_bytes = 0;
         Ok(())
     }
 
     /// Returns the net changes of everything that was added.
-    pub(crate) fn finish(mut self) -> Result<NetChanges, Error> {
+    pub fn finish(mut self) -> Result<NetChanges, Error> {
         if self.temporary_files.is_some() {
             self.write_to_files()?;
         }
@@ -184,9 +169,11 @@ struct KeyChange<'a> {
     is_selected: bool,
 }
 
+/// The net changes of a range.
 #[derive(Debug)]
-pub(crate) struct NetChanges {
-    pub(crate) versions: TableVersions,
+pub struct NetChanges {
+    /// The definitions that the images refer to.
+    pub versions: TableVersions,
     /// The net changes by key, if all fit into memory.
     rows: NetChangeMap,
     temporary_files: Option<TemporaryFiles>,
@@ -194,24 +181,22 @@ pub(crate) struct NetChanges {
 }
 
 impl NetChanges {
-    /// Calls `each` for the net change of every row with a selected change. Rows in memory, or in the same temporary
-    /// file, are sorted by their last selected change, the newest first. Can be called more than once.
-    pub(crate) fn for_each(
+    /// Calls `each` for the net change of every row with a selected change. The newest rows come first if all fit into
+    /// memory. Otherwise that holds within groups of rows. Each call has the same order.
+    pub fn for_each<E: From<Error>>(
         &mut self,
-        mut each: impl FnMut(&TableVersions, &NetChange) -> Result<(), Error>,
-    ) -> Result<(), Error> {
+        mut each: impl FnMut(&TableVersions, &NetChange) -> Result<(), E>,
+    ) -> Result<(), E> {
         let versions = &self.versions;
-        let mut each_row = |rows: &NetChangeMap| -> Result<(), Error> {
+        let mut each_row = |rows: &NetChangeMap| -> Result<(), E> {
             let mut sorted: Vec<(&Box<[u8]>, &NetChange)> =
                 rows.iter().filter(|(_, net)| net.selected_count > 0).collect();
             sorted.sort_unstable_by_key(|(key, net)| (Reverse(net.last_commit_ts), *key));
             sorted.into_iter().try_for_each(|(_, net)| each(versions, net))
         };
-        match &mut self.temporary_files {
+        match &self.temporary_files {
             None => each_row(&self.rows),
-            Some(files) => {
-                (0..files.count()).try_for_each(|index| each_row(&files.read(index, self.max_bytes)?))
-            }
+            Some(files) => files.read(self.max_bytes, each_row),
         }
     }
 

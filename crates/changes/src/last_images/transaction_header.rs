@@ -6,10 +6,10 @@ use binlog_types::{CommitTs, SchemaVersion, StartTs};
 /// A transaction without its changes.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TransactionHeader {
-    pub(super) start_ts: StartTs,
-    pub(super) commit_ts: CommitTs,
-    pub(super) schema_version: SchemaVersion,
-    pub(super) chunk: Chunk,
+    pub start_ts: StartTs,
+    pub commit_ts: CommitTs,
+    pub schema_version: SchemaVersion,
+    pub chunk: Chunk,
 }
 
 impl TransactionHeader {

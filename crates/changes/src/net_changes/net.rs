@@ -5,28 +5,32 @@ use std::collections::HashMap;
 use binlog_catalog::Row;
 use binlog_types::CommitTs;
 
-use super::codec;
-
-/// The index of a table's version in [`TableVersions`](super::TableVersions).
-pub(crate) type VersionId = u32;
+use crate::codec;
+use crate::versions::VersionId;
 
 /// Net changes by the keys of their rows.
 pub(super) type NetChangeMap = HashMap<Box<[u8]>, NetChange>;
 
 /// A row, with the table version that it was written under.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Image {
-    pub(crate) version: VersionId,
-    pub(crate) row: Row,
+pub struct Image {
+    /// The definition of the table.
+    pub version: VersionId,
+    /// The values.
+    pub row: Row,
 }
 
+/// A summary of the changes of a row that the user has not selected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct UnselectedChanges {
-    pub(crate) count: u64,
+pub struct UnselectedChanges {
+    /// The number of changes.
+    pub count: u64,
     /// Copies of a keyless row that these changes added, minus those that they removed.
-    pub(crate) copies: i64,
-    pub(crate) first_commit_ts: CommitTs,
-    pub(crate) last_commit_ts: CommitTs,
+    pub copies: i64,
+    /// The commit_ts of the first change.
+    pub first_commit_ts: CommitTs,
+    /// The commit_ts of the last change.
+    pub last_commit_ts: CommitTs,
 }
 
 impl UnselectedChanges {
@@ -44,22 +48,24 @@ impl UnselectedChanges {
 /// The net change of one row, identified by its key. In a keyless table, the whole row is the key, and its copies are
 /// counted.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct NetChange {
+pub struct NetChange {
     /// The row before the first selected change. `None`: it did not exist.
-    pub(crate) before: Option<Image>,
+    pub before: Option<Image>,
     /// The row after the last change, selected or not. `None`: it does not exist. In a keyless table: the row whose
     /// copies are counted.
-    pub(crate) after: Option<Image>,
+    pub after: Option<Image>,
     /// The number of selected changes. 0: none so far, but a temporary file may have earlier ones of the same row.
-    pub(crate) selected_count: u64,
+    pub selected_count: u64,
     /// Copies that the selected changes added, minus those that they removed.
-    pub(crate) added_copies: i64,
-    pub(crate) first_commit_ts: CommitTs,
-    pub(crate) last_commit_ts: CommitTs,
+    pub added_copies: i64,
+    /// The commit_ts of the first selected change.
+    pub first_commit_ts: CommitTs,
+    /// The commit_ts of the last selected change.
+    pub last_commit_ts: CommitTs,
     /// Unselected changes before the first selected one, as far as they are known.
     pub(crate) earlier_unselected: UnselectedChanges,
     /// Unselected changes after the first selected one.
-    pub(crate) later_unselected: UnselectedChanges,
+    pub later_unselected: UnselectedChanges,
 }
 
 /// The memory that a net change takes in addition to its key and images.
@@ -72,7 +78,7 @@ impl NetChange {
     }
 
     /// The net change of a single change. `copies` is the number of copies that it adds to a keyless table.
-    pub(crate) fn new(
+    pub fn new(
         before: Option<Image>,
         after: Option<Image>,
         copies: i64,
@@ -91,7 +97,7 @@ impl NetChange {
     }
 
     /// Merges in `later`, which covers subsequent changes of the same row.
-    pub(crate) fn append(&mut self, later: NetChange) {
+    pub fn append(&mut self, later: NetChange) {
         if self.selected_count == 0 {
             // Keep the unselected changes. If a temporary file has an earlier selected change of this row, they are
             // conflicts.

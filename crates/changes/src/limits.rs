@@ -1,0 +1,18 @@
+//! How much memory rows may take, and where the others go.
+
+use std::path::PathBuf;
+
+/// The memory limit for rows, and the directory for the rows that exceed it.
+#[derive(Clone, Debug)]
+pub struct MemoryLimits {
+    /// Above about this many bytes, rows go to temporary files.
+    pub max_bytes: usize,
+    /// The directory for temporary files.
+    pub temp_dir: PathBuf,
+}
+
+impl Default for MemoryLimits {
+    fn default() -> Self {
+        MemoryLimits { max_bytes: 512 << 20, temp_dir: std::env::temp_dir() }
+    }
+}

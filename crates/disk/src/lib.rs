@@ -1,0 +1,19 @@
+//! What the programs do with local files, each thing in one way.
+//!
+//! This crate is internal: its items may change in any release.
+//!
+//! - [`Spool`] and [`private_temp_dir`] keep rows that do not fit into memory. No other user can read them.
+//! - [`replace_file`], [`rename`] and [`create_dir`] make changes that survive a power failure.
+//! - [`FileLock`] keeps a second process away. [`DirLock`] and [`ReadLock`] use it for a data directory.
+//! - [`checksum`] protects a text file that operators may edit.
+
+pub mod checksum;
+mod data_dir;
+mod durable;
+mod lock;
+mod spool;
+
+pub use data_dir::{DirLock, DirLockError, ReadLock};
+pub use durable::{create_dir, rename, replace_file, replace_shared_file, sync_dir};
+pub use lock::FileLock;
+pub use spool::{Span, Spool, private_temp_dir};
