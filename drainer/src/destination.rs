@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use binlog_cli::hostname;
-use binlog_sink::{FileDestination, MySqlDestination, TopicDestination, UploadOptions};
+use binlog_database::MySqlDestination;
+use binlog_sink::{FileDestination, TopicDestination, UploadOptions};
 use binlog_types::{ByteSize, parse_retention};
 
 use crate::settings::refuse;
@@ -50,7 +51,7 @@ const DEFAULT_OBJECT_AGE: Duration = Duration::from_secs(60);
 /// Where the drainer writes.
 #[derive(Clone, Debug)]
 pub(crate) enum Output {
-    Database(Box<binlog_sink::Destination>),
+    Database(Box<binlog_database::Destination>),
     Files(FileDestination),
     Topic(Box<TopicDestination>),
 }
@@ -64,11 +65,11 @@ pub(crate) fn parse(
 ) -> Result<Output, Error> {
     let to = &syncer.to;
     let database = match syncer.db_type.as_str() {
-        "mysql" | "tidb" => binlog_sink::Destination::MySql(parse_mysql(syncer, has_event_rules, env)?),
+        "mysql" | "tidb" => binlog_database::Destination::MySql(parse_mysql(syncer, has_event_rules, env)?),
         "sqlite" if to.path.is_empty() => {
             return refuse("db-type is sqlite, but no file is named: set -dest-path, or path in [syncer.to]");
         }
-        "sqlite" => binlog_sink::Destination::Sqlite(PathBuf::from(&to.path)),
+        "sqlite" => binlog_database::Destination::Sqlite(PathBuf::from(&to.path)),
         "file" | "pb" => return parse_files(to, data_dir).map(Output::Files),
         "kafka" => return Ok(Output::Topic(Box::new(kafka::parse(to, data_dir, env)?))),
         other => return refuse_type(other),

@@ -1,6 +1,7 @@
 //! Finds where a drainer without a checkpoint starts, if reparo has restored its destination.
 
-use binlog_sink::{Checkpoint, Destination, Doubts, Session, Sink};
+use binlog_database::{Destination, Session};
+use binlog_sink::{Checkpoint, Doubts, Sink};
 use binlog_types::{ClusterId, CommitTs, SchemaVersion};
 
 use crate::Error;

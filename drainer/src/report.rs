@@ -4,9 +4,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use binlog_database::Destination;
 use binlog_monitor::{Disk, DrainerReport, FreeSpace, Report, Role, Source};
 use binlog_pull::MemberStatus;
-use binlog_sink::Destination;
 use binlog_types::ClusterId;
 
 use crate::context::Context;

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use binlog_catalog::{TableFilter, UnknownDdlPolicy};
 use binlog_cli::{HostPort, HttpGuard, default_ip_address, normalize_pd_urls};
+use binlog_database::MySqlDestination;
 use binlog_formats::files::WriterOptions;
-use binlog_sink::{LoopbackMarks, MySqlDestination, RecycleBin, SinkOptions};
+use binlog_sink::{LoopbackMarks, RecycleBin, SinkOptions};
 use binlog_types::{ClusterId, CommitTs, NodeId, SystemClock, TlsConfig, capped_seconds, parse_retention};
 use jiff::tz::TimeZone;
 
@@ -287,7 +288,7 @@ mod tests {
 
     fn mysql_of(settings: &Settings) -> MySqlDestination {
         let Output::Database(database) = &settings.destination else { panic!("mysql is the default") };
-        let binlog_sink::Destination::MySql(mysql) = &**database else { panic!("mysql is the default") };
+        let binlog_database::Destination::MySql(mysql) = &**database else { panic!("mysql is the default") };
         mysql.clone()
     }
 

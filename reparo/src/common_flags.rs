@@ -3,6 +3,7 @@
 
 use std::path::PathBuf;
 
+use binlog_catalog::sql::backtick;
 use binlog_range::NamedSources;
 use binlog_recovery::Error;
 use binlog_types::{Ts, with_date};
@@ -82,7 +83,7 @@ pub(crate) fn translate(settings: &Value, now: Ts) -> Result<Value, Error> {
 /// expression.
 fn without_backticks(text: &str) -> String {
     let literal = |(at, name): (usize, String)| {
-        let is_quoted = text.contains(&format!("`{}`", name.replace('`', "``")));
+        let is_quoted = text.contains(&backtick(&name));
         if is_quoted && (name.contains(['*', '?']) || name.starts_with('~') || at == 0 && name.contains('.'))
         {
             format!("~^{}$", name.chars().map(|c| format!("\\x{{{:x}}}", u32::from(c))).collect::<String>())

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
+use binlog_database::Destination;
 use binlog_recovery::{BackupToLoad, DrillSettings, Error};
-use binlog_sink::Destination;
 use binlog_types::{Ts, parse_retention};
 use serde::Deserialize;
 use toml::Value;

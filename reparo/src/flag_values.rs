@@ -5,12 +5,12 @@ use std::path::PathBuf;
 
 use binlog_bucket::Location;
 use binlog_catalog::{TableFilter, wildcard_pattern};
+use binlog_database::{Destination, MySqlDestination};
 use binlog_range::{
     Bounds, BoundsSettings, ClusterAccess, FileDecoding, RangeSettings, Renames, RequiredNames, RunningPumps,
     Source,
 };
 use binlog_recovery::{Condition, DestinationSettings, Error, Format, MemoryLimits, TransactionId};
-use binlog_sink::{Destination, MySqlDestination};
 use binlog_types::{TlsConfig, parse_zone};
 use jiff::tz::TimeZone;
 use serde::Deserialize;

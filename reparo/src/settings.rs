@@ -445,7 +445,7 @@ fn change_format(
 fn database(
     destination: &DestinationFlags,
     env: impl Fn(&str) -> Option<String>,
-) -> Result<Option<binlog_sink::Destination>, Error> {
+) -> Result<Option<binlog_database::Destination>, Error> {
     Ok(match destination.destination(env)? {
         DestinationSettings::Database(database) => Some(*database),
         DestinationSettings::Text { .. } => None,
@@ -456,7 +456,7 @@ fn database(
 fn compared_database(
     flags: &DestinationFlags,
     env: impl Fn(&str) -> Option<String>,
-) -> Result<Option<binlog_sink::Destination>, Error> {
+) -> Result<Option<binlog_database::Destination>, Error> {
     match (database(flags, env)?, flags.dest_type.as_str()) {
         (Some(database), _) => Ok(Some(database)),
         (None, "print") if flags.dest_path.as_os_str().is_empty() => Ok(None),

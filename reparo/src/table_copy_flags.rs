@@ -1,8 +1,8 @@
 //! Reads the flags of `reparo restore -live`.
 
+use binlog_database::{Destination, MySqlDestination};
 use binlog_range::RequiredNames;
 use binlog_recovery::{DestinationSettings, Error, TableCopySettings};
-use binlog_sink::{Destination, MySqlDestination};
 use serde::Deserialize;
 use toml::Value;
 

@@ -1,7 +1,7 @@
 //! Reads the flags of `reparo undo`.
 
+use binlog_database::Destination;
 use binlog_recovery::{DestinationSettings, Error, UndoSettings};
-use binlog_sink::Destination;
 use binlog_types::CommitTs;
 use serde::Deserialize;
 use toml::Value;

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_catalog::{Ddl, Event, Transaction};
-use binlog_sink::{Checkpoint, Destination, Sink, TableMapper, Ticket};
+use binlog_database::Destination;
+use binlog_sink::{Checkpoint, Sink, TableMapper, Ticket};
 use binlog_types::{CommitTs, SchemaVersion, StartTs};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -143,7 +144,7 @@ impl<'a> Applier<'a> {
         // With this bookmark, a restart applies no row from before the DDL again.
         self.unsaved = None;
         self.bookmarks.save(Bookmark { commit_ts, offset }).await.map_err(|source| self.failed(source))?;
-        tracing::info!(%commit_ts, database = ddl.schema, statement = %binlog_sink::shorten_sql(&ddl.query), "applying a DDL");
+        tracing::info!(%commit_ts, database = ddl.schema, statement = %binlog_database::shorten_sql(&ddl.query), "applying a DDL");
         let unsure = !mem::replace(&mut self.has_run_ddl, true) && self.unsure;
         Box::pin(self.mapper.apply_ddl(&mut self.sink, ddl, unsure)).await?;
         self.unique_keys.check_again();

@@ -1,9 +1,9 @@
 //! Keeps a second arbiter from applying the same topic to the same destination. It would write old rows over new ones.
 
-use std::fs::{File, TryLockError};
 use std::time::Duration;
 
-use binlog_sink::{Destination, Session};
+use binlog_database::{Destination, Session, lock_file};
+use binlog_disk::FileLock;
 
 use crate::error::Error;
 use crate::settings::Settings;
@@ -16,7 +16,7 @@ const KEEP_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(crate) enum Lock {
     Server { session: Session, name: String, topic: String },
-    File { _file: File },
+    File { _lock: FileLock },
 }
 
 impl Lock {
@@ -24,18 +24,14 @@ impl Lock {
         let topic = settings.topic.clone();
         if let Destination::Sqlite(path) = &settings.destination {
             let path = path.with_added_extension(format!("{topic}.lock"));
-            let file_error = || Error::system(format!("lock {}", path.display()));
-            let file = File::create(&path).map_err(file_error())?;
-            return match file.try_lock() {
-                Ok(()) => Ok(Lock::File { _file: file }),
-                Err(TryLockError::WouldBlock) => Err(Error::Locked { topic }),
-                Err(TryLockError::Error(source)) => Err(file_error()(source)),
-            };
+            let lock =
+                lock_file(&path, 0).await.map_err(Error::system(format!("lock {}", path.display())))?;
+            return lock.map(|lock| Lock::File { _lock: lock }).ok_or(Error::Locked { topic });
         }
-        let mut session =
-            Session::open(&settings.destination).await.map_err(Error::DestinationUnavailable)?;
+        let unavailable = |error: binlog_database::Error| Error::DestinationUnavailable(error.into());
+        let mut session = Session::open(&settings.destination).await.map_err(unavailable)?;
         let name = format!("tidb_binlog_arbiter_{}", settings.sink.cluster_id);
-        if !session.lock(&name, WAIT_SECONDS, IDLE_SECONDS).await.map_err(Error::DestinationUnavailable)? {
+        if !session.lock(&name, WAIT_SECONDS, IDLE_SECONDS).await.map_err(unavailable)? {
             return Err(Error::Locked { topic });
         }
         Ok(Lock::Server { session, name, topic })

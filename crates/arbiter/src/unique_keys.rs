@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use binlog_catalog::sql::backtick;
 use binlog_catalog::{Ddl, Index, TableRef, flag};
 use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs};
 
@@ -73,11 +74,10 @@ fn enforces(source: &TableRef, index: &Index) -> bool {
 
 /// The DDL that ends the uniqueness of `index`. An ordinary index stays, so that the source's own DDL can drop it.
 pub(crate) fn relaxing_ddl(table: &TableRef, index: &Index, commit_ts: CommitTs) -> Ddl {
-    let quoted = |name: &str| format!("`{}`", name.replace('`', "``"));
     let parts = index.columns.iter().map(|part| {
-        quoted(&part.name) + &part.prefix.map(|length| format!("({length})")).unwrap_or_default()
+        backtick(&part.name) + &part.prefix.map(|length| format!("({length})")).unwrap_or_default()
     });
-    let (name, parts) = (quoted(&index.name), parts.collect::<Vec<_>>().join(", "));
+    let (name, parts) = (backtick(&index.name), parts.collect::<Vec<_>>().join(", "));
     let change = if index.primary {
         "DROP PRIMARY KEY".to_owned()
     } else {
@@ -90,7 +90,7 @@ pub(crate) fn relaxing_ddl(table: &TableRef, index: &Index, commit_ts: CommitTs)
         job_type: 0,
         schema: table.schema.to_string(),
         schema_version: SchemaVersion(0),
-        query: format!("ALTER TABLE {}.{} {change}", quoted(&table.schema), quoted(&table.table.name)),
+        query: format!("ALTER TABLE {}.{} {change}", backtick(&table.schema), backtick(&table.table.name)),
         user_query: String::new(),
         zone: None,
         changes: Vec::new(),

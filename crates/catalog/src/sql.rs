@@ -201,6 +201,15 @@ fn quoted_length(rest: &str, quote: char) -> usize {
     rest.len()
 }
 
+/// Quotes a name for MySQL, MariaDB and TiDB: <https://dev.mysql.com/doc/refman/8.4/en/identifiers.html>.
+///
+/// ```
+/// assert_eq!(binlog_catalog::sql::backtick("a`b"), "`a``b`");
+/// ```
+pub fn backtick(name: &str) -> String {
+    format!("`{}`", name.replace('`', "``"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

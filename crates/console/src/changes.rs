@@ -1,5 +1,6 @@
 //! Shows changes of rows in a table: a line for each change, with old and new values side by side.
 
+use binlog_catalog::sql::backtick;
 use binlog_catalog::{Column, Row, RowChange, Transaction, Value};
 use binlog_render::{hex, images, shown};
 use binlog_types::{ByteSize, CommitTs, HIDDEN_VALUE, StartTs};
@@ -97,7 +98,7 @@ impl Key {
                 Value::Bytes(bytes) => format!("x'{}'", hex(bytes)),
                 _ => format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''")),
             };
-            conditions.push(format!("`{}` = {literal}", name.replace('`', "``")));
+            conditions.push(format!("{} = {literal}", backtick(name)));
             let is_plain = name.chars().all(|c| c.is_alphanumeric() || c == '_')
                 && value.to_text(column).is_some_and(|bytes| bytes == text.as_bytes())
                 && !text.contains(|c: char| c == ',' || c.is_control())

@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use binlog_cli::{error_text, new_action_entry};
-use binlog_sink::{Destination, Session};
+use binlog_database::{Destination, Session};
 use binlog_types::{ActionEntry, ActionResult, ClockHandle, Range, SystemClock, Ts};
 
 use crate::error::Error;
-use crate::restore::table::{ACTIONS_TABLE, SCHEMA};
+use crate::own_tables::ACTIONS;
 use crate::undo::UndoError;
 
 /// The timeout for writing one entry.
@@ -83,18 +83,11 @@ fn is_interruption(error: &Error) -> bool {
 async fn write(database: &Destination, action: &ActionEntry) -> Result<(), String> {
     let write = async {
         let mut session = Session::open(database).await?;
-        let (name, action) = (session.quoted_table_name(SCHEMA, ACTIONS_TABLE), action.shortened());
+        let action = action.shortened();
         let json = serde_json::to_string(&action).unwrap_or_default();
         let values = [&action.id, &json].map(|text| session.text_literal(text)).join(", ");
-        let charset = if session.is_sqlite() { "" } else { " CHARACTER SET utf8mb4" };
-        if !session.has_table(SCHEMA, ACTIONS_TABLE).await? {
-            if !session.is_sqlite() {
-                session.execute(&format!("CREATE DATABASE IF NOT EXISTS `{SCHEMA}`{charset}")).await?;
-            }
-            let columns = "id VARCHAR(64) PRIMARY KEY, action MEDIUMTEXT NOT NULL";
-            session.execute(&format!("CREATE TABLE IF NOT EXISTS {name} ({columns}){charset}")).await?;
-        }
-        session.execute(&format!("REPLACE INTO {name} VALUES ({values})")).await?;
+        ACTIONS.create(&mut session).await?;
+        ACTIONS.replace(&mut session, &values).await?;
         session.close().await;
         Ok::<_, binlog_sink::Error>(())
     };
@@ -124,24 +117,20 @@ pub async fn actions(settings: &ActionsSettings) -> Result<Vec<ActionEntry>, Err
     }
     let read = async {
         let mut session = Session::open(database).await?;
-        let mut rows = Vec::new();
-        if session.has_table(SCHEMA, ACTIONS_TABLE).await? {
-            let name = session.quoted_table_name(SCHEMA, ACTIONS_TABLE);
-            rows = session.fetch_texts(&format!("SELECT action FROM {name}")).await?;
-        }
+        let rows = ACTIONS.select_column(&mut session, "action", "").await?;
         session.close().await;
         Ok::<_, binlog_sink::Error>(rows)
     };
     let rows = Box::pin(read).await.map_err(|source| Error::ActionLog { source })?;
-    let texts = rows.into_iter().flatten().flatten();
-    let mut actions: Vec<ActionEntry> = texts.filter_map(|text| serde_json::from_str(&text).ok()).collect();
+    let mut actions: Vec<ActionEntry> =
+        rows.iter().filter_map(|text| serde_json::from_str(text).ok()).collect();
     actions.sort_by_key(|action| action.time);
     Ok(actions)
 }
 
 #[cfg(test)]
 mod tests {
-    use binlog_sink::MySqlDestination;
+    use binlog_database::MySqlDestination;
     use binlog_testkit::SqlServer;
     use binlog_types::CommitTs;
 

@@ -30,6 +30,16 @@ impl From<binlog_changes::Error> for Error {
 }
 
 impl Error {
+    /// Returns a closure that wraps an error of the destination. Everything at or below `position` is restored.
+    pub(crate) fn sink<E: Into<binlog_sink::Error>>(position: CommitTs) -> impl Fn(E) -> Self {
+        move |source| Error::Sink { position, source: source.into() }
+    }
+
+    /// Wraps an error of the tables in which reparo keeps its progress.
+    pub(crate) fn own_table(source: impl Into<binlog_sink::Error>) -> Self {
+        Error::RestoreTable { source: source.into() }
+    }
+
     /// Wraps an error from the live database.
     pub(crate) fn live_database(source: binlog_sink::Error) -> Self {
         Error::LiveDatabase { source }

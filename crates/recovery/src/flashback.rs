@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use binlog_catalog::TableFilter;
 use binlog_catalog::meta::{JobStep, running_jobs_range};
+use binlog_catalog::sql::backtick;
 use binlog_cluster::TikvClient;
 use binlog_range::RangeSettings;
 use binlog_types::{CommitTs, Ts, local_time};
@@ -105,14 +106,10 @@ fn recovery(table: &str, cause: &str, commit_ts: CommitTs) -> String {
     }
 }
 
-pub(crate) fn quoted(name: &str) -> String {
-    format!("`{}`", name.replace('`', "``"))
-}
-
 /// Returns `database.table`. A database whose name has a dot is quoted, so that the two names can be told apart.
 pub(crate) fn full_name(database: &str, table: &str) -> String {
     let needs_quotes = database.contains('.') || database.starts_with('`');
-    format!("{}.{table}", if needs_quotes { quoted(database) } else { database.to_owned() })
+    format!("{}.{table}", if needs_quotes { backtick(database) } else { database.to_owned() })
 }
 
 /// Takes a [`full_name`] apart.
@@ -128,17 +125,17 @@ fn split_name(name: &str) -> (String, &str) {
 
 fn quoted_table(table: &str) -> String {
     let (database, table) = split_name(table);
-    format!("{}.{}", quoted(&database), quoted(table))
+    format!("{}.{}", backtick(&database), backtick(table))
 }
 
 fn table_statement(table: &str) -> String {
     let name = split_name(table).1;
-    format!("FLASHBACK TABLE {} TO {};", quoted_table(table), quoted(&format!("{name}{NEW_NAME_SUFFIX}")))
+    format!("FLASHBACK TABLE {} TO {};", quoted_table(table), backtick(&format!("{name}{NEW_NAME_SUFFIX}")))
 }
 
 fn database_statement(database: &str) -> String {
-    let new_name = quoted(&format!("{database}{NEW_NAME_SUFFIX}"));
-    format!("FLASHBACK DATABASE {} TO {new_name}; (TiDB 6.4 or later)", quoted(database))
+    let new_name = backtick(&format!("{database}{NEW_NAME_SUFFIX}"));
+    format!("FLASHBACK DATABASE {} TO {new_name}; (TiDB 6.4 or later)", backtick(database))
 }
 
 /// Returns a query that reads `table` as of `moment`, independent of the session's time zone.

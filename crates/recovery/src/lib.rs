@@ -38,6 +38,7 @@ mod live;
 mod load;
 mod look;
 mod masks;
+mod own_tables;
 mod progress_bar;
 mod prove;
 mod read_events;

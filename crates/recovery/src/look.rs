@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use binlog_catalog::{ChangeKind, Event, Row, RowChange, Table, Transaction};
 use binlog_range::{CheckedRange, RangeFeed, RangeSettings, ReadBytes, RowKey, fold_text};
-use binlog_sink::key_columns;
 use binlog_types::{ByteSize, CommitTs, Range, RecordId, SourceGap, TableId, local_time};
 
 use crate::change_filter::ChangeFilter;
@@ -65,7 +64,7 @@ impl FollowedKey {
     /// Returns the indexes of the key's columns in `table`. None: the given key does not fit this table.
     fn key_columns(&self, table: &Table) -> Option<Vec<usize>> {
         if self.column_names.is_empty() {
-            return key_columns(table).filter(|columns| columns.len() == self.initial_key.len());
+            return table.key_columns().filter(|columns| columns.len() == self.initial_key.len());
         }
         let index = |name: &String| table.columns.iter().position(|c| c.name.eq_ignore_ascii_case(name));
         self.column_names.iter().map(index).collect()

@@ -1,7 +1,6 @@
 //! Formats rows and row changes as human-readable text.
 
 use binlog_catalog::{ChangeKind, Column, Row, RowChange, Table, Value};
-use binlog_sink::key_columns;
 use binlog_types::HIDDEN_VALUE;
 
 use crate::masks;
@@ -31,7 +30,7 @@ pub(crate) fn change_text(change: &RowChange) -> String {
         ChangeKind::Delete(row) => ("DELETE", row),
         ChangeKind::Update { before, .. } => ("UPDATE", before),
     };
-    let key = key_text(key_columns(table).as_deref(), table, row);
+    let key = key_text(table.key_columns().as_deref(), table, row);
     format!("{kind}  {}.{} {key}", change.table.schema, table.name)
 }
 

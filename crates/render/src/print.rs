@@ -5,6 +5,7 @@
 
 use std::io::{self, Write};
 
+use binlog_catalog::sql::backtick;
 use binlog_catalog::{ChangeKind, Column, Ddl, Event, Row, RowChange, Value, tp};
 
 /// TiDB's job type of CREATE DATABASE. This DDL needs no USE, because it runs in no database.
@@ -24,7 +25,7 @@ fn write_ddl(out: &mut dyn Write, ddl: &Ddl) -> io::Result<()> {
     } else if ddl.job_type == CREATE_SCHEMA {
         writeln!(out, "DDL query: {};", ddl.query)
     } else {
-        writeln!(out, "DDL query: use `{}`; {};", ddl.schema.replace('`', "``"), ddl.query)
+        writeln!(out, "DDL query: use {}; {};", backtick(&ddl.schema), ddl.query)
     }
 }
 

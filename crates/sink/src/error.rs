@@ -4,11 +4,10 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use binlog_catalog::sql::statement_for_message;
+use binlog_database::error_class::{ErrorClass, classify, server_code};
+use binlog_database::server_identity::LostCommits;
+use binlog_database::shorten_sql;
 use binlog_types::CommitTs;
-
-use crate::error_class::{ErrorClass, classify, server_code};
-use crate::mysql::session::server_identity::LostCommits;
 
 /// The table and the event that an error concerns.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,14 +34,9 @@ impl fmt::Display for ErrorLocation {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The database cannot be reached, or refuses the session.
-    #[error("cannot open {destination}: {source}")]
-    Connect {
-        /// Server or file.
-        destination: String,
-        /// The cause.
-        source: sqlx::Error,
-    },
+    /// The database cannot be reached, or a statement of a [`Session`](binlog_database::Session) failed.
+    #[error(transparent)]
+    Database(#[from] binlog_database::Error),
     /// A statement that applies an event failed.
     #[error("{location}: {source}; statement: {statement}")]
     Statement {
@@ -58,14 +52,6 @@ pub enum Error {
     SinkStatement {
         /// Follows "cannot" in the message.
         action: &'static str,
-        /// The cause.
-        source: sqlx::Error,
-    },
-    /// A statement of a [`Session`](crate::Session) failed.
-    #[error("{source}; statement: {statement}")]
-    SessionStatement {
-        /// The start of the statement.
-        statement: String,
         /// The cause.
         source: sqlx::Error,
     },
@@ -250,10 +236,8 @@ impl Error {
 
     fn statement_error(&self) -> Option<&sqlx::Error> {
         match self {
-            Error::Connect { source, .. }
-            | Error::SessionStatement { source, .. }
-            | Error::Statement { source, .. }
-            | Error::SinkStatement { source, .. } => Some(source),
+            Error::Database(error) => Some(error.cause()),
+            Error::Statement { source, .. } | Error::SinkStatement { source, .. } => Some(source),
             _ => None,
         }
     }
@@ -285,14 +269,4 @@ pub(crate) fn check_copies(
     }
     let (location, statement) = (location.clone(), shorten_sql(sql));
     Err(Error::RowNotFound { location, action, expected, found, statement })
-}
-
-/// Returns the start of a statement, for messages. Redacts row values if redaction is enabled.
-pub fn shorten_sql(sql: &str) -> String {
-    const MAX_CHARS: usize = 300;
-    let sql = &statement_for_message(sql);
-    match sql.char_indices().nth(MAX_CHARS) {
-        Some((end, _)) => format!("{}…", sql.get(..end).unwrap_or_default()),
-        None => sql.to_string(),
-    }
 }

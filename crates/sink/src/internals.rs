@@ -6,8 +6,9 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use binlog_catalog::Transaction;
+use binlog_database::DbKind;
 
-use crate::ddl::dialect::{DbKind, Dialect};
+use crate::ddl::dialect::Dialect;
 use crate::dml::batch::Batch;
 use crate::mysql::session::server::Server;
 use crate::mysql::sink::plan_keyless;

@@ -3,16 +3,16 @@
 use std::collections::VecDeque;
 
 use binlog_catalog::{Ddl, Event, Remarks, SequenceValue};
+use binlog_database::{DbKind, Destination};
 use binlog_types::{CommitTs, RecordId, TableId};
 
-use crate::ddl::dialect::DbKind;
 use crate::doubts::{Doubts, Place};
 use crate::files::{FileDestination, FileSink};
 use crate::mysql::sink::MySqlSink;
 use crate::sqlite::actor::SqliteActor;
 use crate::sqlite::sink::SqliteSink;
 use crate::topic::{TopicDestination, TopicSink};
-use crate::{Checkpoint, DdlScope, Destination, Error, SinkOptions, position};
+use crate::{Checkpoint, DdlScope, Error, SinkOptions, position};
 
 /// The file beside a savepoint that has the doubts.
 const DOUBTS_FILE: &str = "doubts.json";

@@ -3,21 +3,18 @@
 //! [`SnapshotReader`] offers no way to run arbitrary SQL. In addition, the server rejects writes in its session.
 
 use binlog_catalog::{Row, TableRef, Value, tp};
+use binlog_database::error_class::server_code;
+use binlog_database::names::{backtick, mysql_table};
+use binlog_database::{DbKind, MySqlDestination, describe, literal, opening};
 use binlog_types::CommitTs;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use sqlx::mysql::{MySqlConnection, MySqlRow};
 use sqlx::{AssertSqlSafe, Connection as _, Row as _};
 
-use crate::ddl::dialect::DbKind;
-use crate::error_class::server_code;
-use crate::mysql::session::{describe, opening};
-use crate::session::with_statement;
+use crate::Error;
 use crate::sql::layout::Layout;
-use crate::sql::literal;
-use crate::sql::names::{backtick, mysql_table};
 use crate::sql::pattern::{self, RowPattern};
-use crate::{Error, MySqlDestination};
 
 /// Errors of TiDB: the snapshot is older than the safe point of GC, or GC passed it while the statement ran.
 const TOO_OLD: [u32; 2] = [8055, 9006];
@@ -51,10 +48,10 @@ impl SnapshotReader {
     /// If the server cannot be reached, or refuses the session.
     pub async fn connect(server: &MySqlDestination) -> Result<Self, Error> {
         let connected = opening::open(server, None).await;
-        let (connection, _) =
-            connected.map_err(|source| Error::Connect { destination: server.to_string(), source })?;
+        let (connection, _) = connected
+            .map_err(|source| binlog_database::Error::Connect { destination: server.to_string(), source })?;
         let mut reader = SnapshotReader { connection, kind: DbKind::MySql, position: None };
-        let version = reader.fetch(&format!("SELECT {}", crate::ddl::dialect::VERSION)).await?;
+        let version = reader.fetch(&format!("SELECT {}", binlog_database::VERSION)).await?;
         reader.kind = DbKind::of_version(&first_text(version).unwrap_or_default());
         for variable in ["net_write_timeout", "wait_timeout"] {
             if let Err(error) = reader.run(&format!("SET SESSION {variable} = {MAX_TIMEOUT_SECONDS}")).await {
@@ -92,8 +89,8 @@ impl SnapshotReader {
                 self.position = Some(position);
                 Ok(true)
             }
-            Err(Error::SessionStatement { source, .. })
-                if server_code(&source).is_some_and(|code| TOO_OLD.contains(&code)) =>
+            Err(Error::Database(error))
+                if server_code(error.cause()).is_some_and(|code| TOO_OLD.contains(&code)) =>
             {
                 Ok(false)
             }
@@ -316,6 +313,10 @@ impl SnapshotReader {
         // An error does no harm, because nothing was written.
         let _ = self.connection.close().await;
     }
+}
+
+fn with_statement(sql: &str) -> impl Fn(sqlx::Error) -> Error {
+    move |source| binlog_database::Error::in_statement(sql)(source).into()
 }
 
 fn first_text(rows: Vec<Vec<Option<String>>>) -> Option<String> {

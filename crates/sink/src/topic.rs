@@ -11,7 +11,7 @@ use jiff::tz::TimeZone;
 use tokio::task::spawn_blocking;
 
 use crate::checkpoint::{FileCheckpoint, TsMap};
-use crate::mysql::session::connection::Connection;
+use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::tables::checkpoint::CheckpointTable;
 use crate::{Checkpoint, Error, SinkOptions};
 

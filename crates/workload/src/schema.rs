@@ -1,5 +1,6 @@
 //! Builds the DDL jobs of the bank, in TiDB's JSON.
 
+use binlog_catalog::sql::backtick;
 use serde_json::{Value as Json, json};
 
 // TiDB's states of a table or database.
@@ -131,14 +132,14 @@ pub(crate) fn create_database_job(head: JobHead, database: &str) -> Job {
         Json::Null,
         STATE_PUBLIC,
         info,
-        format!("CREATE DATABASE {};", quoted(database)),
+        format!("CREATE DATABASE {};", backtick(database)),
     )
 }
 
 /// The job of CREATE TABLE.
 pub(crate) fn create_table_job(head: JobHead, database: &str, table_id: i64, def: &TableDef) -> Job {
     let info = json!({"SchemaVersion": head.version, "DBInfo": null, "TableInfo": table_info(table_id, def, head.start_ts)});
-    let query = format!("CREATE TABLE {}.{} ({});", quoted(database), quoted(def.name), def.columns_sql);
+    let query = format!("CREATE TABLE {}.{} ({});", backtick(database), backtick(def.name), def.columns_sql);
     job(head, CREATE_TABLE, table_id, (database, def.name), Json::Null, STATE_PUBLIC, info, query)
 }
 
@@ -153,12 +154,8 @@ pub(crate) fn drop_database_job(head: JobHead, database: &str, table_ids: &[i64]
         json!([table_ids]),
         STATE_NONE,
         info,
-        format!("DROP DATABASE {};", quoted(database)),
+        format!("DROP DATABASE {};", backtick(database)),
     )
-}
-
-fn quoted(name: &str) -> String {
-    format!("`{}`", name.replace('`', "``"))
 }
 
 fn name_json(name: &str) -> Json {

@@ -5,9 +5,10 @@ use std::mem;
 use std::path::Path;
 
 use binlog_catalog::Event;
+use binlog_database::{Destination, Session};
 use binlog_formats::files::framing::list_files;
 use binlog_formats::messages::Decoded;
-use binlog_sink::{Checkpoint, Destination, Session, Sink, TableMapper, key_columns};
+use binlog_sink::{Checkpoint, Sink, TableMapper};
 use binlog_types::{ClusterId, CommitTs, SchemaVersion};
 use jiff::tz::TimeZone;
 
@@ -97,13 +98,13 @@ pub(super) fn open_reader(
 
 /// The Go version's log does not name its cluster. So the checkpoint table must have a single row.
 async fn only_cluster(settings: &Settings, destination: &Destination) -> Result<ClusterId, Error> {
+    let unavailable = |error: binlog_database::Error| Error::DestinationUnavailable(error.into());
     let server = settings.checkpoint_destination.clone().map(Destination::MySql);
-    let mut session =
-        Session::open(server.as_ref().unwrap_or(destination)).await.map_err(Error::DestinationUnavailable)?;
+    let mut session = Session::open(server.as_ref().unwrap_or(destination)).await.map_err(unavailable)?;
     let table = session.quoted_table_name(&settings.checkpoint_schema, &settings.checkpoint_table);
     let rows = session.fetch_texts(&format!("SELECT CAST(clusterID AS CHAR) FROM {table}")).await;
     session.close().await;
-    let ids = rows.map_err(Error::DestinationUnavailable)?.into_iter().flatten().flatten();
+    let ids = rows.map_err(unavailable)?.into_iter().flatten().flatten();
     match ids.filter_map(|id| id.parse().ok()).collect::<Vec<u64>>()[..] {
         [id] => Ok(ClusterId(id)),
         ref ids => {
@@ -174,7 +175,7 @@ impl Recovery<'_> {
         match event {
             Event::Transaction(txn) => {
                 let txn = mapper.map_transaction(txn).await.map_err(RelayError::from)?;
-                for change in txn.changes.iter().filter(|change| key_columns(&change.table.table).is_none()) {
+                for change in txn.changes.iter().filter(|change| change.table.table.key_columns().is_none()) {
                     let table = format!("{}.{}", change.table.schema, change.table.table.name);
                     if self.keyless_tables.insert(table.clone()) {
                         tracing::warn!(

@@ -1,6 +1,6 @@
 //! Renames databases in the text of a statement.
 
-use crate::sql::{Token, tokens};
+use crate::sql::{Token, backtick, tokens};
 
 /// Replaces database names: after `USE` and `DATABASE`, and in front of table names. `new_name` gets each
 /// name, and returns `None` to keep it.
@@ -21,7 +21,7 @@ pub fn rename_databases(text: &str, new_name: impl Fn(&str) -> Option<String>) -
             && let Some(new_name) = token.name().and_then(|name| new_name(&name))
         {
             out.push_str(text.get(from..token.start).unwrap_or_default());
-            out.push_str(&format!("`{}`", new_name.replace('`', "``")));
+            out.push_str(&backtick(&new_name));
             from = token.end();
         }
         head.push(token);

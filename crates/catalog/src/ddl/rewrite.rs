@@ -3,7 +3,7 @@
 use super::parser::{Name, Parser, closing_bracket, split_at_commas};
 use crate::ddl::effect::StatementEffect;
 use crate::ddl::statement::Statement;
-use crate::sql::{Token, TokenKind, tokens};
+use crate::sql::{Token, TokenKind, backtick, tokens};
 
 /// The primary key that an ALTER TABLE adds.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,7 +50,7 @@ impl<'a> Statement<'a> {
             return Vec::new();
         }
         let names = words.get(names..).unwrap_or_default().iter().filter_map(Token::name);
-        names.map(|name| format!("{head} `{}`", name.replace('`', "``"))).collect()
+        names.map(|name| format!("{head} {}", backtick(&name))).collect()
     }
 
     /// The primary key that the statement adds to a table; `None`: it adds none.

@@ -10,6 +10,7 @@ use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, TableId};
 
 use super::Interpreter;
 use crate::meta::job_type;
+use crate::sql::backtick;
 use crate::{Ddl, Error, SchemaChange, TableRef};
 
 impl Interpreter {
@@ -91,14 +92,18 @@ impl Interpreter {
 /// The ALTER TABLE statement that drops the indexes.
 fn statement(change: &SchemaChange) -> Option<String> {
     let SchemaChange::AlterTable { before, after } = change else { return None };
-    let name = |name: &str| format!("`{}`", name.replace('`', "``"));
     let dropped =
         before.table.indexes.iter().filter(|old| !after.table.indexes.iter().any(|new| new.id == old.id));
     let clauses: Vec<String> = dropped
         .map(|index| match index.primary {
             true => "DROP PRIMARY KEY".to_owned(),
-            false => format!("DROP INDEX {}", name(&index.name)),
+            false => format!("DROP INDEX {}", backtick(&index.name)),
         })
         .collect();
-    Some(format!("ALTER TABLE {}.{} {}", name(&after.schema), name(&after.table.name), clauses.join(", ")))
+    Some(format!(
+        "ALTER TABLE {}.{} {}",
+        backtick(&after.schema),
+        backtick(&after.table.name),
+        clauses.join(", ")
+    ))
 }

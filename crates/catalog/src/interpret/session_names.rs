@@ -6,7 +6,7 @@
 use serde_json::Value as Json;
 
 use super::state::State;
-use crate::sql::{Token, TokenKind, tokens};
+use crate::sql::{Token, TokenKind, backtick, tokens};
 use crate::{Ddl, SchemaChange, Table, TableKind, TableRef};
 
 /// Returns the DDL's text with these names qualified. `None`: the text is right in the DDL's own database.
@@ -40,7 +40,7 @@ pub(super) fn qualified_text(ddl: &Ddl, state: &State) -> Option<String> {
     for (at, table) in names.into_iter().rev() {
         let is_qualified = words.get(at + 1).is_some_and(|word| word.is_symbol('.'));
         if !is_qualified && table.schema.to_lowercase() != ddl.schema.to_lowercase() {
-            text.insert_str(words.get(at)?.start, &format!("{}.", quote(&table.schema)));
+            text.insert_str(words.get(at)?.start, &format!("{}.", backtick(&table.schema)));
         }
     }
     (text != ddl.query).then_some(text)
@@ -98,15 +98,11 @@ fn view_text(ddl: &Ddl, words: &[Token<'_>], view: &TableRef) -> Option<String> 
         return None;
     }
     let head = ddl.query.get(..words.iter().find(|word| word.is_word("view"))?.end())?;
-    let columns: Vec<String> = view.table.columns.iter().map(|column| quote(&column.name)).collect();
+    let columns: Vec<String> = view.table.columns.iter().map(|column| backtick(&column.name)).collect();
     Some(format!(
         "{head} {}.{} ({}) AS {query}",
-        quote(&view.schema),
-        quote(&view.table.name),
+        backtick(&view.schema),
+        backtick(&view.table.name),
         columns.join(", ")
     ))
-}
-
-fn quote(name: &str) -> String {
-    format!("`{}`", name.replace('`', "``"))
 }

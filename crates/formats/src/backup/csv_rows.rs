@@ -2,6 +2,8 @@
 
 use std::io::{self, BufRead as _};
 
+use binlog_catalog::sql::backtick;
+
 use crate::backup::byte_source::PlainBytes;
 use crate::backup::form::{DumpForm, too_long};
 use crate::backup::literal;
@@ -26,8 +28,8 @@ impl CsvRows {
     pub(crate) fn next_row(&mut self) -> io::Result<Option<String>> {
         let Some(mut values) = self.next_values()? else { return Ok(None) };
         if std::mem::take(&mut self.is_first) && self.is_header(&values) {
-            let names = values.iter().flatten().map(|name| String::from_utf8_lossy(name).replace('`', "``"));
-            let names: Vec<String> = names.map(|name| format!("`{name}`")).collect();
+            let names: Vec<String> =
+                values.iter().flatten().map(|name| backtick(&String::from_utf8_lossy(name))).collect();
             self.columns = format!("({})", names.join(","));
             match self.next_values()? {
                 Some(first) => values = first,

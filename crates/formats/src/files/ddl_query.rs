@@ -1,6 +1,7 @@
 //! Makes the text that a binlog file has for a DDL.
 
 use binlog_catalog::meta::job_type;
+use binlog_catalog::sql::backtick;
 use binlog_catalog::{Ddl, SchemaChange, TableKind};
 
 /// The text that a binlog file has for a DDL. None: the DDL gets no record of its own.
@@ -9,7 +10,7 @@ pub fn ddl_query(ddl: &Ddl) -> Option<String> {
     Some(match ddl.job_type {
         job_type::CREATE_SCHEMA => format!("{query};"),
         _ if database.is_empty() => query,
-        _ => format!("use {}; {query};", quoted(database)),
+        _ => format!("use {}; {query};", backtick(database)),
     })
 }
 
@@ -45,7 +46,7 @@ pub fn ddl_text(ddl: &Ddl) -> Option<DdlText<'_>> {
 fn drop_selected_tables(changes: &[SchemaChange]) -> Option<String> {
     let name = |change: &SchemaChange| match change {
         SchemaChange::DropTable(dropped) if dropped.table.kind == TableKind::Table => {
-            Some(quoted(&dropped.table.name))
+            Some(backtick(&dropped.table.name))
         }
         _ => None,
     };
@@ -68,10 +69,6 @@ fn names(change: &SchemaChange) -> (&str, &str) {
         | SchemaChange::DropPartitions { after: table, .. }
         | SchemaChange::ExchangePartition { plain: table, .. } => (&table.schema, &table.table.name),
     }
-}
-
-fn quoted(name: &str) -> String {
-    format!("`{}`", name.replace('`', "``"))
 }
 
 #[cfg(test)]

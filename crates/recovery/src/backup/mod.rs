@@ -17,8 +17,9 @@ use std::time::Duration;
 
 use binlog_bucket::Location;
 use binlog_catalog::TableRef;
+use binlog_database::MySqlDestination;
 use binlog_range::RangeSettings;
-use binlog_sink::{MySqlDestination, SnapshotReader};
+use binlog_sink::SnapshotReader;
 use binlog_types::{ByteSize, ClockHandle, CommitTs, local_time};
 use tokio::task::JoinSet;
 use tokio::time::Instant;

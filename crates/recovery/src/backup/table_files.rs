@@ -3,6 +3,7 @@
 use std::io::{self, Write as _};
 
 use binlog_bucket::{Location, NewFile};
+use binlog_catalog::sql::backtick;
 use binlog_catalog::{Column, TableRef, tp};
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
@@ -68,10 +69,9 @@ impl TableFiles {
         let definition = &table.table;
         let columns: Vec<Column> =
             columns.iter().filter_map(|offset| definition.columns.get(*offset)).cloned().collect();
-        let quoted = |name: &str| format!("`{}`", name.replace('`', "``"));
-        let mut insert = format!("INSERT INTO {}", quoted(&definition.name));
+        let mut insert = format!("INSERT INTO {}", backtick(&definition.name));
         if columns.len() < definition.columns.len() {
-            let names: Vec<String> = columns.iter().map(|column| quoted(&column.name)).collect();
+            let names: Vec<String> = columns.iter().map(|column| backtick(&column.name)).collect();
             insert.push_str(&format!(" ({})", names.join(",")));
         }
         TableFiles {

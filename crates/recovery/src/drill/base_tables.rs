@@ -7,8 +7,9 @@ use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
 use binlog_catalog::{Database, Ddl, Event, SchemaChange, TableKind, TableRef};
+use binlog_database::Destination;
 use binlog_range::Renames;
-use binlog_sink::{Destination, Sink, SinkOptions, key_columns};
+use binlog_sink::{Sink, SinkOptions};
 use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, TableId};
 
 use crate::error::Error;
@@ -74,7 +75,7 @@ impl BaseTables {
         }
         let has_name =
             |other: &TableRef| other.schema == table.schema && other.table.name == table.table.name;
-        if key_columns(&table.table).is_none() {
+        if table.table.key_columns().is_none() {
             self.keyless.push((table.schema.to_string(), table.table.name.clone()));
         } else if !self.tables.iter().any(has_name) {
             self.tables.push(table.clone());
@@ -107,11 +108,10 @@ impl BaseTables {
             changes: databases.chain(tables).collect(),
             early_index_drop: false,
         });
-        let sink_error = |source| Error::Sink { position: CommitTs::ZERO, source };
         let options = SinkOptions { keep_checkpoint: false, source_compares_bytes, ..SinkOptions::default() };
-        let mut sink = Sink::open(destination, options).await.map_err(sink_error)?;
+        let mut sink = Sink::open(destination, options).await.map_err(Error::sink(CommitTs::ZERO))?;
         let result = sink.apply(vec![renames.rename_event(ddl)?]).await;
         let closed = sink.close().await;
-        result.and(closed).map_err(sink_error)
+        result.and(closed).map_err(Error::sink(CommitTs::ZERO))
     }
 }

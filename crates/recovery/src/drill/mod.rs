@@ -17,9 +17,9 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use binlog_catalog::Event;
+use binlog_database::{Destination, Session};
 use binlog_formats::backup::{Backup, BackupFiles, BackupKind, DumpForm};
 use binlog_range::{CheckedRange, Error as RangeError, RangeSettings};
-use binlog_sink::{Destination, Session};
 use binlog_types::{CommitTs, Ts};
 use tokio::time::Instant;
 
@@ -231,8 +231,7 @@ async fn rehearse(
 /// Fails if the destination is TiDB. The sink sends TiDB the original DDL text. Without a full backup, there is no such
 /// text for tables created before the range.
 async fn refuse_tidb(destination: &Destination) -> Result<(), Error> {
-    let sink_error = |source| Error::Sink { position: CommitTs::ZERO, source };
-    let session = Session::open(destination).await.map_err(sink_error)?;
+    let session = Session::open(destination).await.map_err(Error::sink(CommitTs::ZERO))?;
     let is_tidb = session.is_tidb();
     session.close().await;
     if is_tidb {

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use binlog_changes::MemoryLimits;
+use binlog_database::Destination;
 use binlog_range::RangeSettings;
-use binlog_sink::Destination;
 use binlog_types::Ts;
 
 use crate::restore::settings::BackupToLoad;

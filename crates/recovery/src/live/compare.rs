@@ -3,7 +3,8 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use binlog_sink::{Error as SinkError, RowPattern, Session};
+use binlog_database::Session;
+use binlog_sink::{Error as SinkError, RowPattern, row_counts};
 use binlog_types::local_time;
 use tokio::time::Instant;
 
@@ -111,15 +112,15 @@ async fn have_known_states(
     let required = rows.iter().filter(|row| !row.may_be_absent);
     let required_keys: Vec<_> =
         required.filter_map(|row| row.states.first()).map(|state| &state.values).collect();
-    let existing = session.count_by_key(definition, &keys).await?;
+    let existing = row_counts::count_by_key(session, definition, &keys).await?;
     if existing > 0 {
         // Fast path: the rows usually still have their states from before the range, so check those first.
         let first_states = rows.iter().filter_map(|row| row.states.first());
         let patterns: Vec<RowPattern<'_>> = first_states.map(RowState::pattern).collect();
-        if session.count_matching(definition, &patterns).await? != existing {
+        if row_counts::count_matching(session, definition, &patterns).await? != existing {
             let states = rows.iter().flat_map(|row| &row.states);
             let patterns: Vec<RowPattern<'_>> = states.map(RowState::pattern).collect();
-            if session.count_matching(definition, &patterns).await? != existing {
+            if row_counts::count_matching(session, definition, &patterns).await? != existing {
                 return Ok(false);
             }
         }
@@ -127,7 +128,7 @@ async fn have_known_states(
     let existing_required = match required_keys.len() {
         0 => 0,
         count if count == rows.len() => existing,
-        _ => session.count_by_key(definition, &required_keys).await?,
+        _ => row_counts::count_by_key(session, definition, &required_keys).await?,
     };
     Ok(existing_required >= required_keys.len() as u64)
 }
@@ -151,7 +152,7 @@ async fn compare_keyless(
         chunk.sort_by_key(|row| Reverse(row.states.first().map_or(0, RowState::compared_value_count)));
         let patterns: Vec<RowPattern<'_>> =
             chunk.iter().filter_map(|row| row.states.first()).map(|state| state.pattern()).collect();
-        let copies = session.count_copies(&table.version.table, &patterns).await?;
+        let copies = row_counts::count_copies(session, &table.version.table, &patterns).await?;
         let counted_rows = || chunk.iter().zip(&copies);
         for (row, copies) in
             counted_rows().filter(|(row, copies)| row.required_copies > **copies && !table.created_in_range)

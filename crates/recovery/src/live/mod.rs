@@ -14,15 +14,16 @@ mod tests;
 use std::collections::BTreeSet;
 
 use binlog_catalog::{Event, SchemaChange, TableFilter};
+use binlog_database::{Destination, Session};
 use binlog_range::{CheckedRange, Renames};
-use binlog_sink::{Destination, Error as SinkError, Session};
 use binlog_types::CommitTs;
 
 use self::sample::Sample;
-pub(crate) use self::source::is_source;
 use self::table::lowercase_name;
 use crate::error::Error;
 use crate::restore::settings::RestoreSettings;
+
+pub(crate) use self::source::is_source;
 
 /// Checks whether a restore into a database would overwrite live data.
 #[derive(Debug)]
@@ -60,8 +61,7 @@ impl LiveDataCheck {
             return Ok(None);
         }
         let position = range.requested_range.after;
-        let sink_error = |source| Error::Sink { position, source };
-        let mut session = Session::open(&destination).await.map_err(sink_error)?;
+        let mut session = Session::open(&destination).await.map_err(Error::sink(position))?;
         let tls = &settings.range.cluster.tls;
         let is_source = is_source(&mut session, range.feed.cluster(), tls).await;
         let renames = settings.range.renames.clone();
@@ -72,7 +72,7 @@ impl LiveDataCheck {
         } else {
             TableFilter::user_tables(&[], &[], &[], &[]).map_err(|error| Error::Config(error.to_string()))?
         };
-        let existing_tables = read_tables(&mut session, &filter).await.map_err(sink_error);
+        let existing_tables = read_tables(&mut session, &filter).await.map_err(Error::sink(position));
         session.close().await;
         if is_source.is_none() {
             tracing::warn!(
@@ -169,11 +169,10 @@ impl LiveDataCheck {
             return Err(Error::NewNameTaken { table: table.clone() });
         }
         let position = self.start;
-        let sink_error = |source| Error::Sink { position, source };
-        let mut session = Session::open(&self.destination).await.map_err(sink_error)?;
+        let mut session = Session::open(&self.destination).await.map_err(Error::sink(position))?;
         let differences = compare::find_differences(&mut session, &self.sample, self.continues_restore).await;
         session.close().await;
-        let differences = differences.map_err(sink_error)?;
+        let differences = differences.map_err(Error::sink(position))?;
         if differences.is_empty() {
             Ok(())
         } else {
@@ -186,7 +185,7 @@ impl LiveDataCheck {
 pub(crate) async fn read_tables(
     session: &mut Session,
     filter: &TableFilter,
-) -> Result<BTreeSet<String>, SinkError> {
+) -> Result<BTreeSet<String>, binlog_database::Error> {
     if session.is_sqlite() {
         let rows = session.fetch_texts("SELECT name FROM sqlite_master WHERE type = 'table'").await?;
         let names = rows.into_iter().flatten().flatten().map(|name| name.to_lowercase());

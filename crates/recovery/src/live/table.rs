@@ -6,7 +6,8 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use binlog_catalog::{Column, Row, Value};
 use binlog_changes::TableVersion;
 use binlog_changes::codec::copy_value;
-use binlog_sink::{RowPattern, ValueDigest, sqlite_table_name};
+use binlog_database::names::sqlite_table_name;
+use binlog_sink::{RowPattern, ValueDigest};
 use binlog_types::CommitTs;
 use sha2::{Digest as _, Sha256};
 

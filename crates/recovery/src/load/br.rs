@@ -1,8 +1,8 @@
 //! The command with which BR restores a backup.
 
 use binlog_bucket::Location;
+use binlog_database::Session;
 use binlog_range::RequiredNames;
-use binlog_sink::Session;
 
 use crate::advice::quoted;
 

@@ -22,9 +22,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use binlog_database::Destination;
 use binlog_formats::backup::DumpForm;
 use binlog_range::CheckedRange;
-use binlog_sink::{Destination, Doubts};
+use binlog_sink::Doubts;
 use binlog_types::{ByteSize, CommitTs, Range};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;

@@ -5,8 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use binlog_bucket::Location;
+use binlog_database::{Destination, Session};
 use binlog_formats::backup::{Backup, BackupKind};
-use binlog_sink::{Destination, Session};
 use binlog_types::{ByteSize, ClusterId};
 
 use super::br;

@@ -4,16 +4,16 @@ use std::collections::{BTreeSet, HashSet};
 
 use binlog_catalog::Ddl;
 use binlog_catalog::ddl::rename_databases;
-use binlog_catalog::sql::tokens;
+use binlog_catalog::sql::{backtick, tokens};
+use binlog_database::Destination;
 use binlog_formats::backup::OtherObject;
-use binlog_sink::{Destination, Doubts, TableMapper};
+use binlog_sink::{Doubts, TableMapper};
 use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs};
 
 use super::decision::TableToLoad;
 use super::selection::SelectedBackup;
 use super::sequence_defaults::without_missing;
 use crate::error::Error;
-use crate::flashback::quoted as quote_name;
 use crate::restore::settings::RestoreSettings;
 
 /// Creates schema objects in the destination, adapting the statements to that server.
@@ -48,7 +48,7 @@ impl<'a> SchemaWriter<'a> {
                 continue;
             }
             let statement = match database.statement.as_str() {
-                "" => format!("CREATE DATABASE {}", quote_name(&database.name)),
+                "" => format!("CREATE DATABASE {}", backtick(&database.name)),
                 statement => statement.to_owned(),
             };
             self.run(&database.name, &database.name, statement).await?;
@@ -65,7 +65,7 @@ impl<'a> SchemaWriter<'a> {
             for sequence in missing {
                 self.omit(format!("{name} has no default from the sequence {sequence}, which the backup or the destination lacks"));
             }
-            let statement = format!("use {}; {statement}", quote_name(&table.database));
+            let statement = format!("use {}; {statement}", backtick(&table.database));
             self.run(&name, &table.database, statement).await?;
         }
         Ok(())
@@ -81,10 +81,13 @@ impl<'a> SchemaWriter<'a> {
                 .renames
                 .new_name(&object.database)
                 .map_or(&*object.database, |new| &**new);
-            let (name, failed) =
-                (format!("{}.{}", quote_name(database), quote_name(&object.name)), |source| {
-                    Error::LoadFailed { object: object.name.clone(), source }
-                });
+            let (name, failed) = (
+                format!("{}.{}", backtick(database), backtick(&object.name)),
+                |source: binlog_database::Error| Error::LoadFailed {
+                    object: object.name.clone(),
+                    source: source.into(),
+                },
+            );
             if !self.mapper.session().has_sequences() {
                 self.omit(format!(
                     "the sequence {name} is not created, because the destination has no sequences"
@@ -115,7 +118,7 @@ impl<'a> SchemaWriter<'a> {
     /// Leaves the object out if the destination rejects it, because no rows depend on it.
     async fn create_if_possible(&mut self, object: &OtherObject) -> Result<(), Error> {
         let name = format!("{}.{}", object.database, object.name);
-        let statement = format!("use {}; {}", quote_name(&object.database), object.statement);
+        let statement = format!("use {}; {}", backtick(&object.database), object.statement);
         let why = match self.run(&name, &object.database, statement).await {
             Err(Error::LoadFailed { source, .. }) if !source.is_retryable() => source.to_string(),
             Err(Error::NotCreated { why, .. }) => why,

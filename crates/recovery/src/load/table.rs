@@ -5,15 +5,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use binlog_database::{Destination, OwnTable, Session};
 use binlog_formats::backup::TableName;
-use binlog_sink::{Destination, Session};
 
 use crate::error::Error;
-use crate::restore::table::{LOAD_TABLES, SCHEMA};
+use crate::own_tables::LOAD_TABLES;
 
-const STATE: &str = LOAD_TABLES[0];
-const FILES: &str = LOAD_TABLES[1];
-const BATCHES: &str = LOAD_TABLES[2];
+const STATE: OwnTable = LOAD_TABLES[0];
+const FILES: OwnTable = LOAD_TABLES[1];
+const BATCHES: OwnTable = LOAD_TABLES[2];
 
 /// The saved state of the last load.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,8 +38,8 @@ pub(super) struct LoadTable {
     pub(super) session: Session,
 }
 
-fn table_error(source: binlog_sink::Error) -> Error {
-    Error::RestoreTable { source }
+fn table_error(source: impl Into<binlog_sink::Error>) -> Error {
+    Error::RestoreTable { source: source.into() }
 }
 
 impl LoadTable {
@@ -48,21 +48,9 @@ impl LoadTable {
         Ok(LoadTable { session: Session::open(destination).await.map_err(table_error)? })
     }
 
-    fn name(&self, table: &str) -> String {
-        self.session.quoted_table_name(SCHEMA, table)
-    }
-
-    async fn execute(&mut self, sql: &str) -> Result<(), Error> {
-        self.session.execute_with_retry(sql).await.map(drop).map_err(table_error)
-    }
-
     /// Reads the last load. None: there was none, or the restore after it is complete.
     pub(super) async fn read(&mut self) -> Result<Option<LoadRow>, Error> {
-        if !self.session.has_table(SCHEMA, STATE).await.map_err(table_error)? {
-            return Ok(None);
-        }
-        let sql = format!("SELECT identity, complete FROM {}", self.name(STATE));
-        let rows = self.session.fetch_texts(&sql).await.map_err(table_error)?;
+        let rows = STATE.select(&mut self.session, "identity, complete", "").await.map_err(table_error)?;
         Ok(rows.first().map(|row| match row.as_slice() {
             [Some(identity), complete] => {
                 LoadRow { identity: identity.clone(), is_complete: complete.as_deref() == Some("1") }
@@ -75,40 +63,30 @@ impl LoadTable {
     /// Records the start of a load. Deletes the progress of earlier loads.
     pub(super) async fn save_start(&mut self, identity: &str) -> Result<(), Error> {
         self.delete().await?;
-        let (state, files, batches) = (self.name(STATE), self.name(FILES), self.name(BATCHES));
-        self.execute(&format!(
-            "CREATE TABLE {files} (file INT PRIMARY KEY, row_count BIGINT NOT NULL) ENGINE=InnoDB"
-        ))
-        .await?;
-        self.execute(&format!(
-            "CREATE TABLE {batches} (file INT, batch BIGINT, row_count BIGINT NOT NULL, PRIMARY KEY (file, batch)) ENGINE=InnoDB"
-        ))
-        .await?;
-        self.execute(&format!(
-            "CREATE TABLE {state} (id INT PRIMARY KEY, identity MEDIUMTEXT NOT NULL, complete INT NOT NULL) CHARACTER SET utf8mb4"
-        ))
-        .await?;
-        self.execute(&format!("REPLACE INTO {state} VALUES (1, '{}', 0)", identity.replace('\'', "''"))).await
+        for table in [FILES, BATCHES, STATE] {
+            table.create(&mut self.session).await.map_err(table_error)?;
+        }
+        let values = format!("1, {}, 0", self.session.text_literal(identity));
+        STATE.replace(&mut self.session, &values).await.map_err(table_error)
     }
 
     /// Marks the load as complete, so that resuming the subsequent restore does not load the backup again.
     pub(super) async fn save_end(&mut self) -> Result<(), Error> {
-        let sql = format!("UPDATE {} SET complete = 1", self.name(STATE));
-        self.execute(&sql).await
+        let sql = format!("UPDATE {} SET complete = 1", STATE.quoted(&self.session));
+        self.session.execute_with_retry(&sql).await.map(drop).map_err(table_error)
     }
 
     /// Deletes the load's progress once the subsequent restore has finished. Later runs decide based on which tables
     /// exist.
     pub(super) async fn forget(&mut self) -> Result<(), Error> {
-        let has_state = self.session.has_table(SCHEMA, STATE).await.map_err(table_error)?;
+        let has_state = STATE.exists(&mut self.session).await.map_err(table_error)?;
         if has_state { self.delete().await } else { Ok(()) }
     }
 
     async fn delete(&mut self) -> Result<(), Error> {
         // The state table is dropped first. Without it, the other tables are ignored.
         for table in LOAD_TABLES {
-            let sql = format!("DROP TABLE IF EXISTS {}", self.name(table));
-            self.execute(&sql).await?;
+            table.remove(&mut self.session).await.map_err(table_error)?;
         }
         Ok(())
     }
@@ -116,11 +94,11 @@ impl LoadTable {
     /// Reads what is loaded.
     pub(super) async fn read_parts(&mut self) -> Result<LoadedParts, Error> {
         let mut parts = LoadedParts::default();
-        let sql = format!("SELECT file, 0, row_count FROM {}", self.name(FILES));
+        let sql = format!("SELECT file, 0, row_count FROM {}", FILES.quoted(&self.session));
         for [file, _, rows] in self.read_numbers(&sql).await? {
             parts.files.insert(usize::try_from(file).unwrap_or(usize::MAX), rows);
         }
-        let sql = format!("SELECT file, batch, row_count FROM {}", self.name(BATCHES));
+        let sql = format!("SELECT file, batch, row_count FROM {}", BATCHES.quoted(&self.session));
         for [file, batch, rows] in self.read_numbers(&sql).await? {
             let file = usize::try_from(file).unwrap_or(usize::MAX);
             parts.batches.entry(file).or_default().insert(batch, rows);
@@ -187,16 +165,16 @@ impl LoadTable {
 
 /// Returns the statement that records a batch. Run it in the same transaction as the batch's rows.
 pub(super) fn save_batch_sql(session: &Session, file: usize, batch: u64, rows: u64) -> String {
-    format!("INSERT INTO {} VALUES ({file}, {batch}, {rows})", session.quoted_table_name(SCHEMA, BATCHES))
+    format!("INSERT INTO {} VALUES ({file}, {batch}, {rows})", BATCHES.quoted(session))
 }
 
 /// Returns the query that tells whether a batch is committed.
 pub(super) fn find_batch_sql(session: &Session, file: usize, batch: u64) -> String {
-    let table = session.quoted_table_name(SCHEMA, BATCHES);
+    let table = BATCHES.quoted(session);
     format!("SELECT COUNT(*) FROM {table} WHERE file = {file} AND batch = {batch}")
 }
 
 /// Returns the statement that marks a file as fully loaded.
 pub(super) fn save_file_sql(session: &Session, file: usize, rows: u64) -> String {
-    format!("REPLACE INTO {} VALUES ({file}, {rows})", session.quoted_table_name(SCHEMA, FILES))
+    format!("REPLACE INTO {} VALUES ({file}, {rows})", FILES.quoted(session))
 }

@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use binlog_database::{Destination, Session};
 use binlog_formats::backup::{Batch, TableName};
-use binlog_sink::{Destination, Error as SinkError, Session};
+use binlog_sink::Error as SinkError;
 use parking_lot::Mutex;
 use tokio::sync::mpsc::Receiver;
 use tokio::time::sleep;
@@ -65,7 +66,9 @@ impl BatchWriter {
         tables: Arc<Vec<TableName>>,
         committed: Arc<CommittedFiles>,
     ) -> Result<Self, Error> {
-        let session = Session::open(destination).await.map_err(|source| Error::RestoreTable { source })?;
+        let session = Session::open(destination)
+            .await
+            .map_err(|source| Error::RestoreTable { source: source.into() })?;
         Ok(BatchWriter { session, tables, committed })
     }
 
@@ -90,7 +93,7 @@ impl BatchWriter {
             if let Some(rows) = complete_rows {
                 let sql = save_file_sql(&self.session, file, rows);
                 let saved = self.session.execute_with_retry(&sql).await;
-                saved.map_err(|source| Error::RestoreTable { source })?;
+                saved.map_err(|source| Error::RestoreTable { source: source.into() })?;
             }
         }
         self.session.close().await;
@@ -134,7 +137,7 @@ impl BatchWriter {
 
 #[cfg(test)]
 mod tests {
-    use binlog_sink::MySqlDestination;
+    use binlog_database::MySqlDestination;
     use binlog_testkit::Mariadb;
 
     use super::*;

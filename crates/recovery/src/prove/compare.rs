@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use binlog_catalog::{Row, TableRef};
 use binlog_changes::NetChangeBuilder;
-use binlog_sink::{Error as SinkError, Session};
+use binlog_database::Session;
+use binlog_sink::{Error as SinkError, row_counts};
 use binlog_types::{CommitTs, TableId};
 use tokio::sync::mpsc;
 
@@ -34,7 +35,6 @@ pub(super) async fn compare(
     mut report: ProveReport,
     position: CommitTs,
 ) -> Result<ProveReport, Error> {
-    let sink_error = |source| Error::Sink { position, source };
     let mut comparison = Comparison {
         session,
         tables: BTreeMap::new(),
@@ -50,25 +50,25 @@ pub(super) async fn compare(
         while let Some(chunk) = chunks.recv().await {
             comparison.compare_rows(&chunk).await?;
         }
-        Ok(())
+        Ok::<_, SinkError>(())
     };
     let compared = compared.await;
     drop(chunks);
     let sent = reader.await.unwrap_or(Err(Error::ReaderPanicked { position }));
-    compared.map_err(sink_error)?;
+    compared.map_err(Error::sink(position))?;
     let SentRows { tables, uncompared_rows, incomplete_tables, expected_totals } = sent?;
     for name in &absent_tables {
-        comparison.check_existence(name, false).await.map_err(sink_error)?;
+        comparison.check_existence(name, false).await.map_err(Error::sink(position))?;
     }
     for name in &required_tables {
-        comparison.check_existence(name, true).await.map_err(sink_error)?;
+        comparison.check_existence(name, true).await.map_err(Error::sink(position))?;
     }
     for table in tables.existing().filter(|table| created_tables.contains(&table.table.id)) {
         if !incomplete_tables.contains(&table.table.id) {
-            comparison.count_rows(table, None).await.map_err(sink_error)?;
+            comparison.count_rows(table, None).await.map_err(Error::sink(position))?;
         } else if let Some(total) = expected_totals.get(&table.table.id) {
             let total = u64::try_from(*total).unwrap_or(0);
-            comparison.count_rows(table, Some(total)).await.map_err(sink_error)?;
+            comparison.count_rows(table, Some(total)).await.map_err(Error::sink(position))?;
         }
     }
     report.differences = comparison.differences;
@@ -257,7 +257,7 @@ impl Comparison<'_> {
 impl ExpectedRow {
     fn describe_difference(&self) -> String {
         let table = &self.table.table;
-        let key = binlog_sink::key_columns(table);
+        let key = table.key_columns();
         let row = key_text(key.as_deref(), table, &self.row);
         let problem =
             if self.copies == 0 { "is there, but should not be" } else { "differs from the binlogs" };
@@ -270,8 +270,8 @@ async fn count_different(session: &mut Session, rows: &[ExpectedRow]) -> Result<
     let Some(first) = rows.first() else { return Ok(0) };
     let images: Vec<&Row> = rows.iter().map(|row| &row.row).collect();
     if first.copies == 0 && first.has_key {
-        return session.count_by_key(&first.table, &images).await;
+        return row_counts::count_by_key(session, &first.table, &images).await;
     }
     let expected: u64 = rows.iter().map(|row| row.copies).sum();
-    Ok(session.count_equal(&first.table, &images).await?.abs_diff(expected))
+    Ok(row_counts::count_equal(session, &first.table, &images).await?.abs_diff(expected))
 }

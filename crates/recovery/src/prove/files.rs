@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use binlog_catalog::{ChangeKind, Column, Event, Row, RowChange, Table, TableFilter, TableRef};
-use binlog_sink::{Session, key_columns};
+use binlog_database::Session;
 use binlog_types::{CommitTs, TableId};
 
 use super::expected::ExpectedContents;
@@ -74,7 +74,7 @@ impl FileMapper {
             let described = session.describe(schema, name).await?;
             destination_tables.push(described.map(|table| {
                 let table = Table { id: table_id(number), ..table };
-                let key = key_columns(&table);
+                let key = table.key_columns();
                 let has_primary_key = table.indexes.iter().any(|index| index.primary);
                 DestinationTable {
                     table: TableRef { schema: schema.as_str().into(), table: Arc::new(table) },

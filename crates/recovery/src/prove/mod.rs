@@ -17,14 +17,15 @@ use std::future::Future;
 
 use binlog_catalog::{Event, TableFilter};
 use binlog_changes::MemoryLimits;
+use binlog_database::{Destination, Session};
 use binlog_pull::EventBatch;
 use binlog_range::{CheckedRange, RangeSettings};
-use binlog_sink::{Destination, Doubts, Session};
+use binlog_sink::Doubts;
 use binlog_types::Doubt;
 
 use crate::error::Error;
+use crate::own_tables::SCHEMA;
 use crate::read_events::{follow_batch, read_batches};
-use crate::restore::table::SCHEMA;
 use crate::summary::Summary;
 use expected::ExpectedContents;
 use files::FileMapper;
@@ -70,8 +71,7 @@ pub async fn prove(
     let has_renames = !settings.range.renames.is_empty();
     let filter = if has_renames { TableFilter::default() } else { settings.range.tables.clone() };
     let mut expected = ExpectedContents::new(range.range, filter.clone(), settings.memory.clone());
-    let sink_error = |source| Error::Sink { position, source };
-    let mut session = Session::open(destination).await.map_err(sink_error)?;
+    let mut session = Session::open(destination).await.map_err(Error::sink(position))?;
     if settings.range.source.may_lack_definitions() {
         // Binlog files identify tables only by name. The first pass finds out which name each table has at the end.
         let mut lineage = Lineage::default();
@@ -81,7 +81,7 @@ pub async fn prove(
         };
         read_range(&range, shutdown.as_mut(), &mut report, each).await?;
         let mapper = FileMapper::open(lineage, &mut session, &filter, &mut expected).await;
-        let mut mapper = mapper.map_err(sink_error)?;
+        let mut mapper = mapper.map_err(Error::sink(position))?;
         let each = |event: &Event| mapper.add_event(event, &mut expected);
         read_range(&range, shutdown, &mut ProveReport::new(Summary::new(&range)), each).await?;
     } else {
@@ -91,7 +91,7 @@ pub async fn prove(
     for (schema, checkpoint) in [(SCHEMA, "checkpoint"), ("tidb_binlog", "checkpoint")] {
         let saved = Doubts::of_checkpoint(destination, schema, checkpoint, range.feed.cluster())
             .await
-            .map_err(sink_error)?;
+            .map_err(Error::sink(position))?;
         let selected = Doubts::default();
         let is_selected =
             |doubt: &Doubt| doubt.database == Doubt::ANY || filter.allows(&doubt.database, &doubt.table);

@@ -46,11 +46,11 @@ impl DatabaseWriter {
     ) -> Result<Self, Error> {
         let mut sink = resume_point.start(&mut state, settings, range).await?;
         if let RangeFeed::Files(files) = &range.feed {
-            let find = Box::pin(async {
+            let find = async {
                 sink.expect_recovery(files.recovered_tables(range.range).await?);
-                Ok(())
-            });
-            keep_locked(&mut state.restore_table, find).await?;
+                Ok::<_, Error>(())
+            };
+            state.restore_table.keep_lock_during(find).await?;
         }
         let table_mapper = match settings.range.source.may_lack_definitions() {
             true => Some(
@@ -131,8 +131,9 @@ impl DatabaseWriter {
         if self.table_mapper.is_some() {
             self.apply_file_events(events, batch, through).await?;
         } else if let Some(net_writer) = &mut self.net_writer {
-            let write = Box::pin(net_writer.apply(&mut self.queue, events, batch, through));
-            keep_locked(&mut self.restore_table, write).await?;
+            self.restore_table
+                .keep_lock_during(net_writer.apply(&mut self.queue, events, batch, through))
+                .await?;
         } else {
             self.queue.submit(events, batch, through).await?;
         }
@@ -155,8 +156,7 @@ impl DatabaseWriter {
     pub(crate) async fn write_collected_rows(&mut self, position: CommitTs) -> Result<(), Error> {
         match &mut self.net_writer {
             Some(net_writer) => {
-                let write = Box::pin(net_writer.write_all(&mut self.queue, position));
-                keep_locked(&mut self.restore_table, write).await
+                self.restore_table.keep_lock_during(net_writer.write_all(&mut self.queue, position)).await
             }
             None => Ok(()),
         }
@@ -240,18 +240,5 @@ impl DatabaseWriter {
             tracing::warn!(%error, "closing the destination failed as well");
         }
         self.restore_table.close().await;
-    }
-}
-
-/// Waits for `write`, which may take minutes, and keeps the lock of the restore table.
-async fn keep_locked(
-    restore_table: &mut RestoreTable,
-    mut write: impl Future<Output = Result<(), Error>> + Unpin,
-) -> Result<(), Error> {
-    loop {
-        tokio::select! {
-            written = &mut write => return written,
-            () = tokio::time::sleep(SAVE_INTERVAL) => restore_table.keep_lock().await?,
-        }
     }
 }

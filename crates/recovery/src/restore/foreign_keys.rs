@@ -3,11 +3,12 @@
 //! Users rename such a table back into its database. Its keys would go on pointing at the restored copies, and refuse new
 //! rows. Keys that pointed at the live tables would block or cascade into the copy. So the copy gets none.
 
+use binlog_catalog::sql::backtick;
+use binlog_database::{Destination, Session};
 use binlog_range::RangeSettings;
-use binlog_sink::{Destination, Error, Session};
+use binlog_sink::Error;
 use binlog_types::ClusterId;
 
-use crate::flashback::quoted;
 use crate::live::is_source;
 
 const QUERY: &str = "SELECT k.table_schema, k.table_name, k.constraint_name, k.referenced_table_schema, k.referenced_table_name, \
@@ -34,27 +35,29 @@ pub(super) async fn drop_from_copies(
         .into_iter()
         .filter_map(|row| <[String; 9]>::try_from(row.into_iter().flatten().collect::<Vec<_>>()).ok());
     let rows: Vec<[String; 9]> = rows.filter(|[database, ..]| range.renames.is_new_name(database)).collect();
-    let old = |database: &str| quoted(range.renames.old_name(database).unwrap_or(database));
+    let old = |database: &str| backtick(range.renames.old_name(database).unwrap_or(database));
     let mut notes = Vec::new();
     for parts in rows.chunk_by(|a, b| a[..3] == b[..3]) {
         let Some([database, table, name, parent_database, parent, on_delete, on_update, ..]) = parts.first()
         else {
             continue;
         };
-        let columns = |at: usize| parts.iter().map(|part| quoted(&part[at])).collect::<Vec<_>>().join(", ");
-        let (table, name) = (quoted(table), quoted(name));
+        let columns = |at: usize| parts.iter().map(|part| backtick(&part[at])).collect::<Vec<_>>().join(", ");
+        let (table, name) = (backtick(table), backtick(name));
         let note = format!(
             "the copy has no foreign key {name}. After you have renamed the table back: ALTER TABLE {}.{table} ADD CONSTRAINT {name} \
              FOREIGN KEY ({}) REFERENCES {}.{} ({}) ON DELETE {on_delete} ON UPDATE {on_update};",
             old(database),
             columns(7),
             old(parent_database),
-            quoted(parent),
+            backtick(parent),
             columns(8)
         );
         // A crash must not lose the definition.
         tracing::info!("{note}");
-        session.execute(&format!("ALTER TABLE {}.{table} DROP FOREIGN KEY {name}", quoted(database))).await?;
+        session
+            .execute(&format!("ALTER TABLE {}.{table} DROP FOREIGN KEY {name}", backtick(database)))
+            .await?;
         notes.push(note);
     }
     session.close().await;

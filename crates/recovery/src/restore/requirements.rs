@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::ddl::{Statement, Subject};
 use binlog_catalog::{Ddl, SchemaChange, TableRef, Transaction};
-use binlog_sink::{Destination, Session};
+use binlog_database::{Destination, Session};
 use binlog_types::CommitTs;
 
-use super::table::SCHEMA;
 use crate::error::Error;
+use crate::own_tables::SCHEMA;
 
 const PRIVILEGES: [&str; 8] = ["SELECT", "INSERT", "UPDATE", "DELETE", "CREATE", "DROP", "ALTER", "INDEX"];
 
@@ -79,18 +79,17 @@ impl DestinationRequirements {
         {
             return Ok((missing_tables(&BTreeSet::new()), Vec::new()));
         }
-        let table_error = |source| Error::RestoreTable { source };
-        let mut session = Session::open(destination).await.map_err(table_error)?;
+        let mut session = Session::open(destination).await.map_err(Error::own_table)?;
         let sql = if session.is_sqlite() {
             "SELECT name FROM sqlite_master WHERE type = 'table'"
         } else {
             "SELECT CONCAT(table_schema, '.', table_name) FROM information_schema.tables"
         };
-        let rows = session.fetch_texts(sql).await.map_err(table_error)?;
+        let rows = session.fetch_texts(sql).await.map_err(Error::own_table)?;
         let existing = rows.into_iter().flatten().flatten().map(|name| name.to_lowercase()).collect();
         let mut notes = Vec::new();
         if !session.is_sqlite() {
-            let rows = session.fetch_texts("SHOW GRANTS").await.map_err(table_error)?;
+            let rows = session.fetch_texts("SHOW GRANTS").await.map_err(Error::own_table)?;
             let grants: Vec<String> = rows.into_iter().flatten().flatten().collect();
             notes = self.missing_privileges(&grants);
         }

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use binlog_changes::MemoryLimits;
+use binlog_database::Destination;
 use binlog_range::RangeSettings;
-use binlog_sink::Destination;
 use binlog_types::CommitTs;
 
 use crate::error::Error;

@@ -2,13 +2,15 @@
 
 use std::collections::BTreeSet;
 
+use binlog_database::Destination;
 use binlog_range::{CheckedRange, RangeFeed};
-use binlog_sink::{Destination, RecycleBin, Sink, SinkOptions};
+use binlog_sink::{RecycleBin, Sink, SinkOptions};
 use binlog_types::{CommitTs, Range, SchemaVersion};
 
 use super::settings::RestoreSettings;
-use super::table::{RestoreRow, RestoreTable, SCHEMA, Stage, without_backslashes};
+use super::table::{RestoreRow, RestoreTable, Stage, without_backslashes};
 use crate::error::Error;
+use crate::own_tables::SCHEMA;
 
 /// What the last restore saved in the destination database. The database stays locked against other restores.
 #[derive(Debug)]
@@ -80,9 +82,8 @@ impl RestoreState {
         if last.identity != row.identity {
             return Err(Error::OtherRestore { interrupted: last.identity.clone(), requested: row.identity });
         }
-        let sink_error = |source| Error::Sink { position: after, source };
         let sink = open_sink(&self.destination, settings, range).await?;
-        let checkpoint = sink.checkpoint().await.map_err(sink_error)?;
+        let checkpoint = sink.checkpoint().await.map_err(Error::sink(after))?;
         let row = RestoreRow { through: through.max(last.through), after: Some(after), ..last.clone() };
         Ok(ResumePoint {
             row,

@@ -1,8 +1,8 @@
 //! Decides whether `reparo` without a command may restore without a stop, as it did before it had commands.
 
 use binlog_catalog::TableFilter;
+use binlog_database::{Destination, Session};
 use binlog_range::RangeFeed;
-use binlog_sink::{Destination, Session};
 use binlog_types::CommitTs;
 
 use super::settings::RestoreSettings;
@@ -38,15 +38,14 @@ async fn is_new(destination: &Destination) -> Result<bool, Error> {
     }
     let filter =
         TableFilter::user_tables(&[], &[], &[], &[]).map_err(|error| Error::Config(error.to_string()))?;
-    let sink_error = |source| Error::Sink { position: CommitTs::ZERO, source };
-    let mut session = Session::open(destination).await.map_err(sink_error)?;
+    let mut session = Session::open(destination).await.map_err(Error::sink(CommitTs::ZERO))?;
     // `read_tables` sees only those tables of a SQLite file that are named as ours are.
     let is_empty = match session.is_sqlite() {
         true => session.fetch_number(OTHER_SQLITE_TABLES).await.map(|count| count == 0),
         false => read_tables(&mut session, &filter).await.map(|tables| tables.is_empty()),
     };
     session.close().await;
-    is_empty.map_err(sink_error)
+    is_empty.map_err(Error::sink(CommitTs::ZERO))
 }
 
 const OTHER_SQLITE_TABLES: &str =

@@ -6,7 +6,7 @@ use std::time::Duration;
 use binlog_catalog::sql::{Token, tokens};
 use binlog_catalog::{Ddl, Event, Row, SchemaChange, TableFilter, TableKind, TableRef, Transaction};
 use binlog_range::{Bounds, CheckedRange, RangeSettings, Renames, RequiredNames};
-use binlog_sink::{GuardedChange, SnapshotReader, key_columns};
+use binlog_sink::{GuardedChange, SnapshotReader};
 use binlog_types::{CommitTs, SourceGap, local_time};
 use tokio::time::Instant;
 
@@ -246,7 +246,7 @@ fn drops_database(query: &str) -> bool {
 /// Whether every row of `chunk` in the snapshot matches its last image in the binlogs.
 async fn is_in_snapshot(snapshot: &mut SnapshotReader, chunk: &[GuardedChange]) -> Result<bool, Error> {
     let Some(table) = chunk.first().map(|change| &change.table) else { return Ok(true) };
-    let has_key = key_columns(&table.table).is_some();
+    let has_key = table.table.key_columns().is_some();
     let present_rows: Vec<&Row> = chunk.iter().filter_map(|change| change.expected.as_ref()).collect();
     if present_rows.is_empty() {
         // These rows were deleted since the moment. In a keyless table, other copies of them may exist.

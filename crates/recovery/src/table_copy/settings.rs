@@ -1,8 +1,8 @@
 //! The settings of `reparo restore -live`.
 
 use binlog_changes::MemoryLimits;
+use binlog_database::{Destination, MySqlDestination};
 use binlog_range::{RangeSettings, Source};
-use binlog_sink::{Destination, MySqlDestination};
 
 /// Which tables to copy, as of which moment, and to which destination.
 #[derive(Clone, Debug)]

@@ -3,14 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use binlog_catalog::sql::backtick;
 use binlog_catalog::{
     ChangeKind, Chunk, Ddl, Event, Row, RowChange, SchemaChange, Table, TableRef, Transaction,
 };
 use binlog_changes::codec::row_size;
-use binlog_sink::{
-    Destination, Error as SinkError, GuardedChange, Session, Sink, SinkOptions, SnapshotReader,
-    StatementOutcome, Ticket,
-};
+use binlog_database::{Destination, Session, StatementOutcome};
+use binlog_sink::{Error as SinkError, GuardedChange, Sink, SinkOptions, SnapshotReader, Ticket};
 use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, TableId};
 use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
@@ -54,8 +53,8 @@ pub(super) struct CopyWriter {
     expected_rows: u64,
 }
 
-fn destination_error(source: SinkError) -> Error {
-    Error::CopyFailed { source }
+fn destination_error(source: impl Into<SinkError>) -> Error {
+    Error::CopyFailed { source: source.into() }
 }
 
 fn copy_schema<'a>(settings: &'a TableCopySettings, source: &'a SourceTable) -> &'a Arc<str> {
@@ -115,8 +114,7 @@ impl CopyWriter {
             let incomplete = with_name(incomplete_name(name));
             let quoted_name = session.quoted_table_name(schema, &incomplete.table.name);
             if !session.is_sqlite() {
-                let database = schema.replace('`', "``");
-                execute(&mut session, &format!("CREATE DATABASE IF NOT EXISTS `{database}`")).await?;
+                execute(&mut session, &format!("CREATE DATABASE IF NOT EXISTS {}", backtick(schema))).await?;
             }
             execute(&mut session, &format!("DROP TABLE IF EXISTS {quoted_name}")).await?;
             if !session.is_sqlite() {

@@ -7,13 +7,11 @@ use std::future::Future;
 use std::pin::Pin;
 
 use binlog_catalog::TableRef;
+use binlog_database::{Destination, Session};
 use binlog_range::RangeSettings;
-use binlog_sink::{Destination, Session};
 use binlog_types::{ClusterId, CommitTs, TlsConfig};
 
 use super::error::UndoError;
-use super::foreign_keys;
-use super::one_transaction;
 use super::part_check::check_plan;
 use super::part_plan::PartPlan;
 use super::part_writer::PartWriter;
@@ -22,6 +20,7 @@ use super::progress::{UndoProgress, nothing_changed, selection_text};
 use super::report::UndoReport;
 use super::settings::UndoSettings;
 use super::undo_table::UndoTable;
+use super::{foreign_keys, one_transaction};
 use crate::advice;
 use crate::error::Error;
 use crate::live::is_source;
@@ -231,7 +230,7 @@ impl UndoInDatabase {
         total: u64,
     ) -> Result<UndoProgress, Error> {
         let ids = self.table.session.fetch_texts("SELECT UUID()").await;
-        let ids = ids.map_err(|source| UndoError::Table { source })?;
+        let ids = ids.map_err(|source| UndoError::Table { source: source.into() })?;
         let id = ids.into_iter().flatten().flatten().next().unwrap_or_default();
         let take_back = match &settings.database {
             // All commits of the undo come after `conflicts_through`, so the command can start there.
@@ -292,7 +291,7 @@ async fn find_interrupted(
 async fn read_present_ts(session: &mut Session) -> Result<CommitTs, Error> {
     // Send one request, so that a retry repeats all three statements.
     let sql = "START TRANSACTION WITH CONSISTENT SNAPSHOT; SELECT @@tidb_current_ts; ROLLBACK";
-    let ts = session.fetch_number(sql).await.map_err(|source| UndoError::Table { source })?;
+    let ts = session.fetch_number(sql).await.map_err(|source| UndoError::Table { source: source.into() })?;
     Ok(CommitTs::new(ts))
 }
 
@@ -301,7 +300,10 @@ async fn read_present_ts(session: &mut Session) -> Result<CommitTs, Error> {
 async fn check_columns(session: &mut Session, tables: &[TableRef]) -> Result<(), Error> {
     for table in tables {
         let (schema, name) = (&*table.schema, &table.table.name);
-        let found = session.describe(schema, name).await.map_err(|source| UndoError::Table { source })?;
+        let found = session
+            .describe(schema, name)
+            .await
+            .map_err(|source| UndoError::Table { source: source.into() })?;
         let is_known = |name: &str| table.table.columns.iter().any(|c| c.name.eq_ignore_ascii_case(name));
         let columns = found.iter().flat_map(|found| &found.columns).filter(|column| column.is_writable());
         let unknown: Vec<&str> = columns.map(|c| c.name.as_str()).filter(|name| !is_known(name)).collect();

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use binlog_catalog::Row;
 use binlog_changes::codec::row_size;
-use binlog_sink::{GuardedChange, RowPattern, Session, key_columns, render_guarded_change, shorten_sql};
+use binlog_database::{Session, shorten_sql};
+use binlog_sink::{GuardedChange, RowPattern, render_guarded_change, row_counts};
 use binlog_types::CommitTs;
 use tokio::sync::mpsc::{self, Receiver};
 use tokio::task::JoinHandle;
@@ -80,7 +81,7 @@ pub(super) async fn find_differences(
     chunk: &[GuardedChange],
 ) -> Result<Vec<(usize, UndoError)>, Error> {
     let mut differences = Vec::new();
-    if chunk.first().is_some_and(|first| key_columns(&first.table.table).is_none()) {
+    if chunk.first().is_some_and(|first| first.table.table.key_columns().is_none()) {
         for (position, found) in find_missing_copies(session, chunk).await? {
             differences.extend(chunk.get(position).map(|change| (position, row_changed(change, found))));
         }
@@ -116,7 +117,7 @@ async fn find_missing_copies(
         chunk.iter().map(|change| change.expected.as_ref().map(RowPattern::from)).collect();
     let (Some(rows), Some(first)) = (rows, chunk.first()) else { return Ok(Vec::new()) };
     // Count all rows in one query, because each query is a full table scan.
-    let copies = session.count_copies(&first.table, &rows).await;
+    let copies = row_counts::count_copies(session, &first.table, &rows).await;
     let copies = copies.map_err(|source| UndoError::StatementFailed { source })?;
     let found = chunk.iter().zip(copies).enumerate();
     Ok(found
@@ -132,9 +133,9 @@ async fn count_keyed_rows(session: &mut Session, changes: &[GuardedChange]) -> R
     let counted = if present_rows.is_empty() {
         // The undo inserts these rows, so their keys must be free.
         let rows: Vec<&Row> = changes.iter().filter_map(|change| change.wanted.as_ref()).collect();
-        session.count_by_key(&first.table, &rows).await
+        row_counts::count_by_key(session, &first.table, &rows).await
     } else {
-        session.count_equal(&first.table, &present_rows).await
+        row_counts::count_equal(session, &first.table, &present_rows).await
     };
     Ok((present_rows.len() as u64, counted.map_err(|source| UndoError::StatementFailed { source })?))
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use binlog_sink::Session;
+use binlog_database::Session;
 
 use super::report::UndoReport;
 use crate::counts::RowCounts;

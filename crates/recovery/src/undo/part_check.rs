@@ -3,7 +3,8 @@
 use std::collections::HashSet;
 
 use binlog_catalog::Row;
-use binlog_sink::{GuardedChange, Session};
+use binlog_database::Session;
+use binlog_sink::{GuardedChange, row_counts};
 
 use super::differences::{ChangeChunks, find_differences};
 use super::error::UndoError;
@@ -97,7 +98,7 @@ async fn add_taken_values(
             continue;
         }
         let offsets: Vec<usize> = index.columns.iter().map(|column| column.offset).collect();
-        let counts = session.count_by_columns(table, &offsets, &rows).await;
+        let counts = row_counts::count_by_columns(session, table, &offsets, &rows).await;
         let counts = counts.map_err(|source| UndoError::StatementFailed { source })?;
         taken_values
             .extend(hashes.into_iter().zip(counts).filter(|(_, count)| *count > 0).map(|(hash, _)| hash));

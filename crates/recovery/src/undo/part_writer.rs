@@ -219,7 +219,10 @@ impl PartWriter {
     /// somebody else's write, by its index in `part`.
     async fn find_conflicts(&mut self, part: &[PlannedChange]) -> Result<BTreeMap<usize, Error>, Error> {
         let session = &mut self.table.session;
-        session.execute(BEGIN_SQL).await.map_err(|source| UndoError::StatementFailed { source })?;
+        session
+            .execute(BEGIN_SQL)
+            .await
+            .map_err(|source| UndoError::StatementFailed { source: source.into() })?;
         let mut conflicts = BTreeMap::new();
         let mut result = Ok(());
         for (position, statement) in ordered_statements(part) {

@@ -2,7 +2,7 @@
 
 use binlog_catalog::{Row, TableRef};
 use binlog_changes::{NetChange, NetChanges};
-use binlog_sink::{GuardedChange, key_columns};
+use binlog_sink::GuardedChange;
 
 use super::plan_size::PlanSize;
 use super::report::UndoReport;
@@ -41,7 +41,7 @@ impl UndoPlan {
                 match changes.as_slice() {
                     [_, (_, insertion)] => add_table(&mut reinserted_tables, &insertion.table),
                     [(Phase::Insert, change)] => {
-                        inserts_keyless_rows |= key_columns(&change.table.table).is_none();
+                        inserts_keyless_rows |= change.table.table.key_columns().is_none();
                     }
                     _ => {}
                 }

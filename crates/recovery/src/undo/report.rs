@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use binlog_catalog::{Ddl, TableRef};
-use binlog_sink::{GuardedChange, key_columns};
+use binlog_sink::GuardedChange;
 use binlog_types::{CommitTs, Range, SourceGap, local_time};
 
 use super::error::UndoError;
@@ -29,7 +29,7 @@ impl Conflict {
     pub(crate) fn of_change(change: &GuardedChange, history: &str) -> Self {
         let table = &change.table;
         let row = change.expected.as_ref().or(change.wanted.as_ref());
-        let key = key_columns(&table.table);
+        let key = table.table.key_columns();
         let key = row.map(|row| key_text(key.as_deref(), &table.table, row)).unwrap_or_default();
         Conflict { row: format!("{}.{} {key}", table.schema, table.table.name), history: history.to_owned() }
     }

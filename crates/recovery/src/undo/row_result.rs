@@ -1,6 +1,7 @@
 //! Checks whether a statement of the undo has found its row. If not, the error names the row.
 
-use binlog_sink::{GuardedChange, GuardedStatement, Session, shorten_sql};
+use binlog_database::{Session, shorten_sql};
+use binlog_sink::{GuardedChange, GuardedStatement};
 
 use super::error::UndoError;
 use super::report::Conflict;
@@ -25,7 +26,7 @@ pub(super) async fn run_statement(
 
 /// Fails unless `sql` succeeded and changed exactly `expected` rows. `row` names the row in the error.
 pub(super) fn check_result(
-    result: Result<u64, binlog_sink::Error>,
+    result: Result<u64, binlog_database::Error>,
     expected: u64,
     sql: &str,
     row: impl FnOnce() -> String,
@@ -36,7 +37,7 @@ pub(super) fn check_result(
         Err(source) if source.is_duplicate_key() => {
             UndoError::UniqueValueTaken { row: row(), reason: VALUE_TAKEN.to_owned() }
         }
-        Err(source) => UndoError::StatementFailed { source },
+        Err(source) => UndoError::StatementFailed { source: source.into() },
     };
     Err(error.into())
 }

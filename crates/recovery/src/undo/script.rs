@@ -8,7 +8,8 @@
 use std::io::{self, Write};
 
 use binlog_changes::NetChange;
-use binlog_sink::{BEGIN_SQL, GuardedChange, SESSION_SQL, render_guarded_change, text_literal};
+use binlog_database::literal::text as text_literal;
+use binlog_sink::{BEGIN_SQL, GuardedChange, SESSION_SQL, render_guarded_change};
 use binlog_types::utc;
 
 use super::plan::UndoPlan;

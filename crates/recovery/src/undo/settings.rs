@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use binlog_changes::MemoryLimits;
+use binlog_database::Destination;
 use binlog_range::RangeSettings;
-use binlog_sink::Destination;
 use binlog_types::CommitTs;
 
 use crate::condition::Condition;

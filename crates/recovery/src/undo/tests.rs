@@ -11,10 +11,11 @@ use binlog_catalog::{
     TableRef, Transaction, Value,
 };
 use binlog_changes::MemoryLimits;
+use binlog_database::{Destination, MySqlDestination, Session};
 use binlog_proto::binlog::{Binlog, BinlogType};
 use binlog_proto::prewrite_body;
 use binlog_range::{Bounds, ClusterAccess, RangeSettings, Source};
-use binlog_sink::{Destination, MySqlDestination, Session, Sink, SinkOptions};
+use binlog_sink::{Sink, SinkOptions};
 use binlog_storage::{Options, Store, Write};
 use binlog_testkit::{
     Comparison, DatabaseContents, SqlServer, TableContents, assert_same, fixtures, wait_until,

@@ -4,18 +4,18 @@
 //! The pumps receive the binlogs of these transactions, too. Each one begins with the update of the undo table, which
 //! contains the undo's id. That is how `-of-undo` finds all changes of an undo.
 
-use std::fmt::Write as _;
 use std::time::Duration;
 
 use binlog_catalog::{ChangeKind, Transaction, Value};
-use binlog_sink::{BEGIN_SQL, Destination, Session};
+use binlog_database::{Destination, Session, literal};
+use binlog_sink::BEGIN_SQL;
 use binlog_types::CommitTs;
 use tokio::time::timeout;
 
 use super::error::UndoError;
 use super::progress::{UndoProgress, selection_text};
 use crate::error::Error;
-use crate::restore::table::{LOCK_TIMEOUT_SECONDS, SCHEMA, UNDO_TABLE, lock_server};
+use crate::own_tables::{LOCK_TIMEOUT_SECONDS, SCHEMA, UNDO, lock_server};
 
 /// After a signal, wait this long for the server to end the open transaction.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -26,7 +26,7 @@ pub(super) fn is_part_of_undo(txn: &Transaction, id: &str) -> bool {
         let (ChangeKind::Update { after: row, .. } | ChangeKind::Insert(row) | ChangeKind::Delete(row)) =
             &change.kind;
         *change.table.schema == *SCHEMA
-            && change.table.table.name == UNDO_TABLE
+            && change.table.table.name == UNDO.name
             && matches!(row.first(), Some(Some(Value::Text(text))) if text[..] == *id.as_bytes())
     })
 }
@@ -39,15 +39,15 @@ pub(super) struct UndoTable {
     name: String,
 }
 
-fn table_error(source: binlog_sink::Error) -> Error {
-    UndoError::Table { source }.into()
+fn table_error(source: impl Into<binlog_sink::Error>) -> Error {
+    UndoError::Table { source: source.into() }.into()
 }
 
 impl UndoTable {
     /// Connects without creating or locking anything.
     pub(super) async fn connect(database: &Destination) -> Result<Self, Error> {
         let session = Session::open(database).await.map_err(table_error)?;
-        let name = session.quoted_table_name(SCHEMA, UNDO_TABLE);
+        let name = UNDO.quoted(&session);
         Ok(UndoTable { session, name })
     }
 
@@ -56,21 +56,7 @@ impl UndoTable {
     /// # Errors
     /// [`Error::RestoreInProgress`] if another one is running.
     pub(super) async fn create_and_lock(&mut self) -> Result<(), Error> {
-        // Check first: the account may lack the CREATE privilege, which even `IF NOT EXISTS` requires.
-        if !self.exists().await? {
-            let sql = format!("CREATE DATABASE IF NOT EXISTS `{SCHEMA}` CHARACTER SET utf8mb4");
-            self.execute(&sql).await?;
-            // `id` is the first column, see `is_part_of_undo`.
-            let sql = format!(
-                "CREATE TABLE IF NOT EXISTS {} (id VARCHAR(64) PRIMARY KEY, state VARCHAR(16) NOT NULL, account VARCHAR(320) NOT NULL, \
-                 started_utc DATETIME NOT NULL, selection MEDIUMTEXT NOT NULL, through_ts BIGINT UNSIGNED NOT NULL, \
-                 conflicts_through_ts BIGINT UNSIGNED NOT NULL, plan_digest VARCHAR(64) NOT NULL, total_changes BIGINT UNSIGNED NOT NULL, \
-                 done_changes BIGINT UNSIGNED NOT NULL, skipped_changes BIGINT UNSIGNED NOT NULL, take_back MEDIUMTEXT NOT NULL) \
-                 CHARACTER SET utf8mb4",
-                self.name
-            );
-            self.execute(&sql).await?;
-        }
+        UNDO.create(&mut self.session).await.map_err(table_error)?;
         self.lock().await
     }
 
@@ -84,20 +70,15 @@ impl UndoTable {
     }
 
     async fn exists(&mut self) -> Result<bool, Error> {
-        self.session.has_table(SCHEMA, UNDO_TABLE).await.map_err(table_error)
+        UNDO.exists(&mut self.session).await.map_err(table_error)
     }
 
     /// Returns the undos that are incomplete, but have committed some of their parts. The newest one comes first.
     pub(super) async fn read_unfinished(&mut self) -> Result<Vec<UndoProgress>, Error> {
-        if !self.exists().await? {
-            return Ok(Vec::new());
-        }
-        let sql = format!(
-            "SELECT id, selection, through_ts, conflicts_through_ts, plan_digest, total_changes, done_changes, skipped_changes, take_back \
-             FROM {} WHERE state = 'running' AND done_changes > 0 ORDER BY started_utc DESC",
-            self.name
-        );
-        let rows = self.session.fetch_texts(&sql).await.map_err(table_error)?;
+        let columns = "id, selection, through_ts, conflicts_through_ts, plan_digest, total_changes, done_changes, \
+                       skipped_changes, take_back";
+        let unfinished = "WHERE state = 'running' AND done_changes > 0 ORDER BY started_utc DESC";
+        let rows = UNDO.select(&mut self.session, columns, unfinished).await.map_err(table_error)?;
         let unreadable = |row| UndoError::TableUnreadable { row: format!("{row:?}") }.into();
         rows.iter().map(|row| progress_of_row(row).ok_or_else(|| unreadable(row))).collect()
     }
@@ -301,10 +282,8 @@ fn text_literal(text: &str) -> String {
 }
 
 fn hex_digits(text: &str) -> String {
-    let mut hex = String::with_capacity(2 * text.len());
-    for byte in text.bytes() {
-        let _ = write!(hex, "{byte:02X}");
-    }
+    let mut hex = String::new();
+    literal::push_hex_digits(&mut hex, text.as_bytes());
     hex
 }
 

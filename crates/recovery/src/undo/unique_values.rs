@@ -4,7 +4,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use binlog_catalog::{Index, Row, Table, Value};
 use binlog_changes::codec::put_value;
-use binlog_sink::{GuardedChange, key_columns};
+use binlog_sink::GuardedChange;
 
 /// A change of a row's value in a unique index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub(super) struct UniqueValueChange {
 /// changes. Also skips indexes on generated columns, whose values are not in the binlogs.
 pub(super) fn unique_value_changes(change: &GuardedChange) -> Vec<UniqueValueChange> {
     let table = &*change.table.table;
-    let key = key_columns(table);
+    let key = table.key_columns();
     let is_key = |index: &Index| {
         key.as_ref().is_some_and(|key| key.iter().eq(index.columns.iter().map(|column| &column.offset)))
     };

@@ -4,6 +4,7 @@
 //! error then shows that the change was already made.
 
 use binlog_catalog::{Ddl, Index, TableRef};
+use binlog_database::names::{backtick, mysql_table};
 
 use super::auto_increment::AutoIncrementChange;
 use super::column_changes::ColumnChanges;
@@ -14,7 +15,6 @@ use super::index_diff::IndexDiff;
 use super::statement::PlannedSql;
 use super::supported_parts::supported_indexes;
 use super::table_diff::TableDiff;
-use crate::sql::names::{backtick, mysql_table};
 use crate::warn_once::WarnOnce;
 
 /// Returns the statements that turn `before` into `after`.
@@ -105,7 +105,7 @@ mod tests {
     use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, TableId, Zone};
 
     use super::*;
-    use crate::ddl::dialect::DbKind;
+    use binlog_database::DbKind;
 
     fn table() -> Table {
         TableBuilder::new(TableId(1), "t", SchemaVersion(1))

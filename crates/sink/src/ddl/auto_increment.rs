@@ -4,12 +4,12 @@
 //! it adds another one. Then the sink removes AUTO_INCREMENT first, and adds it again at the end.
 
 use binlog_catalog::{Column, Table, flag};
+use binlog_database::names::backtick;
 
 use super::column::{DefaultFor, column_definition};
 use super::dialect::Dialect;
 use super::innodb_limits::{Adjustments, has_auto_increment};
 use super::supported_parts::visible_columns;
-use crate::sql::names::backtick;
 use crate::warn_once::WarnOnce;
 
 /// A table with an AUTO_INCREMENT column, before and after an ALTER TABLE.

@@ -2,15 +2,15 @@
 
 use std::borrow::Cow;
 
-use binlog_catalog::{Column, TimeDefault, Value, codec::PackedTime, flag, tp};
-use binlog_catalog::{Ddl, TimeKind};
+use binlog_catalog::codec::PackedTime;
+use binlog_catalog::{Column, Ddl, TimeDefault, TimeKind, Value, flag, tp};
+use binlog_database::names::backtick;
+use binlog_database::{DbKind, literal};
 
-use super::dialect::{DbKind, Dialect};
+use super::dialect::Dialect;
 use super::expression::with_explicit_collation;
 use super::innodb_limits::Adjustments;
 use super::zoned_columns::plain_warning;
-use crate::sql::literal;
-use crate::sql::names::backtick;
 use crate::warn_once::WarnOnce;
 
 /// Which default a column definition contains.

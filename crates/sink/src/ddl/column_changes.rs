@@ -1,6 +1,7 @@
 //! Writes the changes of a table's columns as clauses of ALTER TABLE, in the MySQL dialect.
 
 use binlog_catalog::{Column, ColumnType, Ddl, Table, flag, tp};
+use binlog_database::names::{backtick, mysql_table};
 
 use super::column::{DefaultFor, column_definition, ddl_time};
 use super::conversion::{Conversion, ConversionStep, conversion};
@@ -10,7 +11,6 @@ use super::statement::PlannedSql;
 use super::supported_parts::visible_columns;
 use super::table_diff::TableDiff;
 use super::zone_shift::Shift;
-use crate::sql::names::{backtick, mysql_table};
 use crate::warn_once::WarnOnce;
 
 /// The columns of a table before and after an ALTER TABLE, and the clauses for their changes.

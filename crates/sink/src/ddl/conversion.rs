@@ -5,8 +5,7 @@
 //! Where no such types exist, an UPDATE converts the values.
 
 use binlog_catalog::{ColumnType, tp};
-
-use super::dialect::DbKind;
+use binlog_database::DbKind;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum ConversionStep {

@@ -1,14 +1,14 @@
 //! Writes CREATE TABLE in the MySQL dialect.
 
 use binlog_catalog::{Index, Table, TableRef};
+use binlog_database::literal;
+use binlog_database::names::{backtick, mysql_table};
 
 use super::column::{DefaultFor, column_definition};
 use super::dialect::Dialect;
 use super::hidden_key;
 use super::innodb_limits::{Adjustments, prefix_lengths};
 use super::supported_parts::{supported_indexes, visible_columns};
-use crate::sql::literal;
-use crate::sql::names::{backtick, mysql_table};
 use crate::warn_once::WarnOnce;
 
 /// Returns the name of a table, for the start of a warning.
@@ -104,7 +104,7 @@ mod tests {
     use binlog_types::{SchemaVersion, TableId};
 
     use super::*;
-    use crate::ddl::dialect::DbKind;
+    use binlog_database::DbKind;
 
     fn shown(table: Table) -> String {
         let dialect = Dialect::new(DbKind::MariaDb, HashSet::new());

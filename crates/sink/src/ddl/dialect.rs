@@ -2,42 +2,10 @@
 
 use std::collections::HashSet;
 
+use binlog_database::DbKind;
 use binlog_types::Zone;
 
 use crate::warn_once::WarnOnce;
-
-/// An expression for the server's version. TiDB's `server-version` can replace its own text, so a comment that only TiDB
-/// runs adds its name. See <https://docs.pingcap.com/tidb/stable/comment-syntax/#tidb-specific-comment-syntax>.
-pub(crate) const VERSION: &str = "CONCAT(VERSION() /*T! , ' TiDB' */)";
-
-/// The database system of the destination.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum DbKind {
-    MySql,
-    MariaDb,
-    TiDb,
-    Sqlite,
-}
-
-impl DbKind {
-    /// Recognises the system by the result of [`VERSION`].
-    pub(crate) fn of_version(version: &str) -> Self {
-        match version {
-            _ if version.contains("TiDB") => DbKind::TiDb,
-            _ if version.contains("MariaDB") => DbKind::MariaDb,
-            _ => DbKind::MySql,
-        }
-    }
-
-    pub(crate) fn has_sequences(self) -> bool {
-        matches!(self, DbKind::TiDb | DbKind::MariaDb)
-    }
-
-    /// Whether JSON is a native type, rather than being stored as TEXT.
-    pub(crate) fn has_json_type(self) -> bool {
-        matches!(self, DbKind::MySql | DbKind::TiDb)
-    }
-}
 
 /// What the destination supports.
 #[derive(Clone, Debug)]

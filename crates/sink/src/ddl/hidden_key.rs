@@ -5,25 +5,18 @@
 //! AUTO_INCREMENT.
 
 use binlog_catalog::{Index, Table};
+use binlog_database::describe::HIDDEN_KEY;
+use binlog_database::names::backtick;
 
 use super::dialect::Dialect;
 use super::supported_parts::is_over_columns;
-use crate::sql::names::backtick;
-
-/// Name of the hidden column. MySQL uses the same name.
-pub(crate) const COLUMN_NAME: &str = "my_row_id";
 
 /// The clauses of an ALTER TABLE that remove the hidden key.
 pub(crate) const DROP_HIDDEN_KEY: &str = "DROP PRIMARY KEY, DROP COLUMN `my_row_id`";
 
-/// Whether a column of the destination is the hidden key.
-pub(crate) fn is_hidden_key(name: &str, extra: &str) -> bool {
-    name.eq_ignore_ascii_case(COLUMN_NAME) && extra.to_ascii_uppercase().contains("INVISIBLE")
-}
-
 /// Returns the clauses of a CREATE TABLE that add the hidden key.
 pub(super) fn create_clauses() -> [String; 2] {
-    let name = backtick(COLUMN_NAME);
+    let name = backtick(HIDDEN_KEY);
     [format!("{name} BIGINT UNSIGNED NOT NULL AUTO_INCREMENT INVISIBLE"), format!("PRIMARY KEY ({name})")]
 }
 

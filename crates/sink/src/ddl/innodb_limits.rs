@@ -4,8 +4,9 @@
 //! their character set becomes utf8mb4.
 
 use binlog_catalog::{Column, Index, IndexColumn, Table, flag, tp};
+use binlog_database::DbKind;
 
-use super::dialect::{DbKind, Dialect};
+use super::dialect::Dialect;
 use super::expression::has_collated_column;
 use super::hidden_key;
 use super::supported_parts::{is_over_columns, visible_columns};

@@ -9,11 +9,12 @@
 
 use binlog_catalog::sql::{Token, tokens};
 use binlog_catalog::{Column, Table, TableRef, tp};
+use binlog_database::names::{backtick, double_quote, mysql_table, sqlite_table_name};
 use serde::Deserialize;
 
 use super::sqlite::is_wide_number;
 use super::supported_parts::visible_columns;
-use crate::sql::names::{TableName, backtick, double_quote, mysql_table, sqlite_table_name};
+use crate::sql::names::TableName;
 
 /// A name in the JSON of a table definition, which TiDB writes.
 #[derive(Deserialize)]

@@ -8,13 +8,15 @@ use std::sync::Arc;
 
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Column, Ddl, SchemaChange, TableKind, TableRef};
+use binlog_database::DbKind;
+use binlog_database::names::{backtick, sqlite_table_name};
 
-use super::dialect::{DbKind, Dialect};
+use super::dialect::Dialect;
 use super::recycle_bin::{self, BinContents};
 use super::rename::{self, Rename};
 use super::statement::{DdlStatement, PlannedSql};
 use super::{alter, create, defined_columns, partition, sqlite, unsupported_features};
-use crate::sql::names::{TableName, backtick, sqlite_table_name};
+use crate::sql::names::TableName;
 use crate::warn_once::WarnOnce;
 use crate::{Error, ErrorLocation};
 
@@ -224,7 +226,7 @@ impl Planner<'_> {
             feature,
             destination: self.dialect.name(),
             advice,
-            query: crate::error::shorten_sql(&self.ddl.query),
+            query: binlog_database::shorten_sql(&self.ddl.query),
         }
     }
 

@@ -7,9 +7,9 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use binlog_catalog::{Ddl, SchemaChange, TableKind, TableRef};
+use binlog_database::DbKind;
 use serde::{Deserialize, Serialize};
 
-use crate::ddl::dialect::DbKind;
 use crate::position::RecordId;
 use crate::schedule::Claim;
 use crate::sql::names::TableName;

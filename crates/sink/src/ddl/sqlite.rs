@@ -8,6 +8,8 @@
 
 use binlog_catalog::sql::{TokenKind, tokens};
 use binlog_catalog::{Column, Ddl, Error, Index, Table, TableRef, TimeDefault, Value, tp};
+use binlog_database::literal::{push_hex_digits, sqlite_text};
+use binlog_database::names::{double_quote, sqlite_table, sqlite_table_name};
 
 use super::column::ddl_time;
 use super::create::describe_table;
@@ -16,8 +18,6 @@ use super::sqlite_copy::{TableCopy, ValueSource};
 use super::statement::PlannedSql;
 use super::supported_parts::{supported_indexes, visible_columns};
 use super::table_diff::TableDiff;
-use crate::sql::literal::{push_hex_digits, sqlite_text};
-use crate::sql::names::{double_quote, sqlite_table, sqlite_table_name};
 use crate::warn_once::WarnOnce;
 
 /// Whether the column's integers may be too large for SQLite, whose integers are signed 64-bit. Such columns become

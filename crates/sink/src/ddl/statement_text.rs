@@ -11,6 +11,7 @@
 
 use binlog_catalog::sql::{Token, TokenKind, tokens};
 use binlog_catalog::{Column, Ddl, SchemaChange, TableRef, tp};
+use binlog_database::names::mysql_table;
 use binlog_types::Zone;
 
 use super::create::describe_table;
@@ -19,7 +20,6 @@ use super::planner::Planner;
 use super::sql_modes;
 use super::statement::DdlStatement;
 use super::zoned_columns::{as_plain_columns, is_zoned, plain_warning};
-use crate::sql::names::mysql_table;
 
 /// TiDB's job type for a batch of CREATE TABLE statements. The backup tool BR restores tables like this.
 const CREATE_TABLES: u8 = 60;
@@ -236,10 +236,11 @@ mod tests {
     use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, TableId};
 
     use super::*;
-    use crate::ddl::dialect::{DbKind, Dialect};
+    use crate::ddl::dialect::Dialect;
     use crate::ddl::plan;
     use crate::ddl::recycle_bin::BinContents;
     use crate::warn_once::WarnOnce;
+    use binlog_database::DbKind;
 
     fn planned(job_type: u8, query: &str, changes: Vec<SchemaChange>) -> Vec<DdlStatement> {
         let ddl = Ddl {

@@ -4,9 +4,10 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use binlog_catalog::{ColumnType, Database, Ddl, SchemaChange, TableBuilder, TableKind, TableRef};
+use binlog_database::DbKind;
 use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, TableId, Zone};
 
-use super::dialect::{DbKind, Dialect};
+use super::dialect::Dialect;
 use super::recycle_bin::BinContents;
 use super::{DdlStatement, plan};
 use crate::warn_once::WarnOnce;

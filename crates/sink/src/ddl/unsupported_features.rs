@@ -50,7 +50,7 @@ mod tests {
     use binlog_types::{SchemaVersion, TableId};
 
     use super::*;
-    use crate::ddl::dialect::DbKind;
+    use binlog_database::DbKind;
 
     #[test]
     fn new_features_are_logged() {

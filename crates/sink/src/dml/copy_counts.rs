@@ -7,11 +7,11 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use binlog_catalog::{ChangeKind, Row};
+use binlog_database::literal;
 use binlog_types::CommitTs;
 
 use super::ordered_change::OrderedChange;
 use crate::sql::layout::Layout;
-use crate::sql::literal;
 
 /// How many copies of a row to insert or delete.
 #[derive(Debug)]

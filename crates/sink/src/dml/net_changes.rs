@@ -11,11 +11,11 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use binlog_catalog::{ChangeKind, Row, Value};
+use binlog_database::literal;
 use binlog_types::CommitTs;
 
 use super::ordered_change::OrderedChange;
 use crate::sql::layout::Layout;
-use crate::sql::literal;
 
 /// The last state of a row.
 #[derive(Clone, Debug)]

@@ -3,11 +3,10 @@
 use std::borrow::Cow;
 
 use binlog_catalog::{Column, IndexColumn, Row, Value};
+use binlog_database::names::{backtick, mysql_table};
+use binlog_database::{DbKind, literal};
 
-use crate::ddl::dialect::DbKind;
 use crate::sql::layout::Layout;
-use crate::sql::literal;
-use crate::sql::names::{backtick, mysql_table};
 
 pub(crate) fn quoted_column(layout: &Layout, offset: usize) -> String {
     layout.column(offset).map(|c| backtick(&c.name)).unwrap_or_default()

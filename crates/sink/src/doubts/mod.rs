@@ -11,11 +11,13 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use binlog_catalog::Ddl;
+use binlog_database::Destination;
 use binlog_types::{ClusterId, Doubt, DoubtCause};
 
 use self::list::List;
+use crate::{Error, ErrorLocation};
+
 pub(crate) use self::store::Place;
-use crate::{Destination, Error, ErrorLocation};
 
 /// The tables in doubt. Clones share them.
 #[derive(Clone, Debug, Default)]

@@ -2,11 +2,12 @@
 
 use std::path::PathBuf;
 
+use binlog_database::{Destination, OwnTable, Session};
 use binlog_types::ClusterId;
 use serde::{Deserialize, Serialize};
 
 use super::list::List;
-use crate::{Destination, Error, Session};
+use crate::Error;
 
 /// The version of the format.
 const VERSION: u32 = 1;
@@ -38,6 +39,10 @@ pub(super) fn parse(text: &str) -> Result<List, String> {
     serde_json::from_value(saved.doubts).map_err(|error| error.to_string())
 }
 
+fn own_table<'a>(schema: &'a str, name: &'a str) -> OwnTable<'a> {
+    OwnTable::new(schema, name, "clusterID VARCHAR(20) PRIMARY KEY, doubts LONGTEXT NOT NULL")
+}
+
 impl Place {
     /// The place for the checkpoint table of this name.
     pub(crate) fn beside(
@@ -58,17 +63,11 @@ impl Place {
             },
             Place::Table { destination, schema, table, cluster } => {
                 let mut session = Session::open(destination).await?;
-                let name = session.quoted_table_name(schema, table);
-                let rows = match session.has_table(schema, table).await? {
-                    true => {
-                        session
-                            .fetch_texts(&format!("SELECT doubts FROM {name} WHERE clusterID = '{cluster}'"))
-                            .await?
-                    }
-                    false => Vec::new(),
-                };
+                let of_cluster = format!("WHERE clusterID = '{cluster}'");
+                let mut texts =
+                    own_table(schema, table).select_column(&mut session, "doubts", &of_cluster).await?;
                 session.close().await;
-                rows.into_iter().flatten().flatten().next()
+                texts.pop()
             }
         };
         text.map_or(Ok(List::default()), |text| parse(&text).map_err(|why| self.error(why)))
@@ -82,16 +81,9 @@ impl Place {
                 .map_err(|error| self.error(error.to_string())),
             Place::Table { destination, schema, table, cluster } => {
                 let mut session = Session::open_with_retry(destination).await?;
-                let (name, text) = (session.quoted_table_name(schema, table), session.text_literal(&text));
-                let charset = if session.is_sqlite() { "" } else { " CHARACTER SET utf8mb4" };
-                for sql in [
-                    format!(
-                        "CREATE TABLE IF NOT EXISTS {name} (clusterID VARCHAR(20) PRIMARY KEY, doubts LONGTEXT NOT NULL){charset}"
-                    ),
-                    format!("REPLACE INTO {name} VALUES ('{cluster}', {text})"),
-                ] {
-                    session.execute_with_retry(&sql).await?;
-                }
+                let (table, text) = (own_table(schema, table), session.text_literal(&text));
+                table.create(&mut session).await?;
+                table.replace(&mut session, &format!("'{cluster}', {text}")).await?;
                 session.close().await;
                 Ok(())
             }

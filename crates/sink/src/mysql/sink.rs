@@ -4,19 +4,19 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use binlog_catalog::{Ddl, Event, SchemaChange, SequenceValue, Table, TableRef, Transaction, doubt_about};
+use binlog_database::error_class::{ErrorClass, classify};
+use binlog_database::server_identity::ServerInstance;
+use binlog_database::{DbKind, MySqlDestination};
 use binlog_types::{CommitTs, DoubtCause, TableId};
 
-use crate::ddl::dialect::DbKind;
 use crate::ddl::recycle_bin::BinContents;
 use crate::ddl::scope::DdlScope;
 use crate::dml::batch::{Batch, KeyedTable, same_definition, split_at_table_changes};
 use crate::dml::ordered_change::OrderedChange;
-use crate::error_class::{ErrorClass, classify};
 use crate::mysql::session::columns::DestinationColumns;
-use crate::mysql::session::connection::Connection;
 use crate::mysql::session::free_connections;
 use crate::mysql::session::server::Server;
-use crate::mysql::session::server_identity::ServerInstance;
+use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::tables::sink_tables::Intent;
 use crate::mysql::tables::state::SavedState;
 use crate::mysql::tables::{loopback, recycle_bin};
@@ -32,7 +32,7 @@ use crate::schedule::Claim;
 use crate::sql::layout::Layout;
 use crate::sql::names::TableName;
 use crate::warn_once::WarnOnce;
-use crate::{Checkpoint, Doubts, Error, ErrorLocation, MySqlDestination, SinkOptions};
+use crate::{Checkpoint, Doubts, Error, ErrorLocation, SinkOptions};
 
 /// Maximum number of rows in a statement. Longer statements are not faster.
 const MAX_STATEMENT_ROWS: usize = 1000;
@@ -68,7 +68,7 @@ impl MySqlSink {
     ) -> Result<Self, Error> {
         options.workers = options.workers.max(1);
         options.batch_rows = options.batch_rows.max(1);
-        let mut main_connection = Connection::new(destination).with_doubts(doubts.clone());
+        let mut main_connection = Connection { doubts: doubts.clone(), ..Connection::new(destination) };
         let main = &mut main_connection;
         let mut server = Server::detect(main).await?;
         server.dialect.compares_bytes = options.source_compares_bytes;
@@ -77,7 +77,8 @@ impl MySqlSink {
         if let Some(marks) = options.loopback_marks {
             loopback::create_mark_table(main, marks, options.workers).await?;
         }
-        let instance = main.pin_server(options.keep_checkpoint).await?;
+        let instance =
+            main.pin_server(options.keep_checkpoint).await.map_err(Error::cannot("identify the server"))?;
         let saved_state =
             if options.keep_checkpoint { Some(SavedState::open(main, &options).await?) } else { None };
         let recycle_bin = recycle_bin::open(main, &server, options.recycle_bin.clone()).await?;
@@ -406,9 +407,14 @@ fn open_pipeline(
 ) -> Pipeline {
     let workers = (0..options.workers).map(|id| {
         let mark = options.loopback_marks.map(|marks| loopback::update_mark_statement(marks, id));
-        Connection::for_rows(destination, Arc::clone(instance), mark, options.observer.clone())
-            .with_doubts(doubts.clone())
-            .of_writer(saved_state.map(|state| Arc::clone(&state.writer)))
+        let inner = binlog_database::connection::Connection::for_rows(
+            destination,
+            Arc::clone(instance),
+            mark,
+            options.observer.clone(),
+        )
+        .of_writer(saved_state.map(|state| Arc::clone(&state.writer)));
+        Connection { inner, doubts: doubts.clone() }
     });
     Pipeline::start(workers.collect(), saved_state.map(|state| &state.sink_tables), last_ticket)
 }

@@ -3,11 +3,11 @@
 use std::fmt::Write as _;
 
 use binlog_catalog::{Column, Row, TableRef, Value, flag};
+use binlog_database::literal;
+use binlog_database::names::backtick;
 
 use crate::dml::statement;
 use crate::sql::layout::Layout;
-use crate::sql::literal;
-use crate::sql::names::backtick;
 
 /// A change of one row, with the state that the row must have before it.
 #[derive(Clone, Debug, PartialEq)]

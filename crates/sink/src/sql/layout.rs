@@ -1,11 +1,11 @@
 //! Decides which columns of a table the sink writes, and by which columns it finds a row.
 
 use binlog_catalog::{Column, Row, Table, TableRef, Value};
+use binlog_database::DbKind;
+use binlog_database::literal::is_latin1;
 use binlog_types::CommitTs;
 
-use crate::ddl::dialect::DbKind;
 use crate::dml::conflict::UniqueKeys;
-use crate::sql::literal::is_latin1;
 use crate::{Error, ErrorLocation};
 
 /// How the columns of a table differ between the destination and the source.
@@ -129,12 +129,6 @@ impl Layout {
                 && !row.get(*offset).is_some_and(Option::is_some)
         })
     }
-}
-
-/// Returns the positions of the columns by which a sink finds a row. `None`: the table is keyless, and the sink
-/// compares all columns.
-pub fn key_columns(table: &Table) -> Option<Vec<usize>> {
-    table.key_columns()
 }
 
 fn writable_columns(table: &Table) -> Vec<usize> {

@@ -2,7 +2,6 @@
 
 pub(crate) mod guarded_change;
 pub(crate) mod layout;
-pub(crate) mod literal;
 pub(crate) mod names;
 pub(crate) mod pattern;
 pub(crate) mod render;

@@ -1,11 +1,11 @@
 //! Conditions that find a row by its values. Long values are compared by their length and checksum.
 
 use binlog_catalog::{Row, Table};
+use binlog_database::literal;
+use binlog_database::names::{backtick, double_quote};
 
 use crate::dml::statement;
-use crate::sql::layout::{Layout, key_columns};
-use crate::sql::literal;
-use crate::sql::names::{backtick, double_quote};
+use crate::sql::layout::Layout;
 
 /// The length and checksum of a long value, compared in place of the value itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -95,7 +95,7 @@ pub(crate) fn copy_counts(patterns: usize, rows: Vec<Vec<Option<String>>>) -> Ve
 
 /// Returns copies of `rows` with all non-key values removed.
 pub(crate) fn only_keys(table: &Table, rows: &[&Row]) -> Vec<Row> {
-    let key = key_columns(table).unwrap_or_default();
+    let key = table.key_columns().unwrap_or_default();
     let only_key = |row: &&Row| -> Row {
         let values = row.iter().enumerate();
         values.map(|(offset, value)| value.clone().filter(|_| key.contains(&offset))).collect()

@@ -4,13 +4,13 @@ use std::collections::HashSet;
 use std::str::FromStr;
 
 use binlog_catalog::{ChangeKind, Ddl, Row, Transaction};
+use binlog_database::{DbKind, literal};
 
-use crate::ddl::dialect::{DbKind, Dialect};
+use crate::ddl;
+use crate::ddl::dialect::Dialect;
 use crate::ddl::recycle_bin::BinContents;
-use crate::ddl::{self};
 use crate::dml::statement;
 use crate::sql::layout::Layout;
-use crate::sql::literal;
 use crate::warn_once::WarnOnce;
 
 /// Session settings that this crate's SQL text needs. Write them at the start of a script. Some are in comments that
@@ -93,7 +93,7 @@ pub fn render_ddl_sql(ddl: &Ddl, dialect: SqlDialect) -> Vec<String> {
             let mut lines = Vec::new();
             for statement in statements {
                 if let Some(schema) = &statement.default_schema {
-                    lines.push(format!("USE {};", crate::sql::names::backtick(schema)));
+                    lines.push(format!("USE {};", binlog_database::names::backtick(schema)));
                 }
                 let zone = statement.time_zone.as_ref().map(|zone| literal::text(zone.name()));
                 lines.extend(zone.iter().map(|name| format!("SET time_zone = {name};")));

@@ -1,12 +1,12 @@
 //! Copies the rows of a table into the table that replaces it, and converts values to new types.
 
 use binlog_catalog::{Column, Value};
+use binlog_database::names::double_quote;
 use sqlx::sqlite::SqliteConnection;
 use sqlx::{AssertSqlSafe, Row as _};
 
 use super::value::{StoredValue, bind};
 use crate::ddl::{TableCopy, ValueSource};
-use crate::sql::names::double_quote;
 use crate::{Error, ErrorLocation};
 
 /// Number of rows that are read at once.

@@ -1,6 +1,7 @@
 //! Writes rows to a SQLite file with multi-row statements.
 
 use binlog_catalog::{ChangeKind, Row};
+use binlog_database::names::{double_quote, sqlite_table};
 use binlog_types::CommitTs;
 use sqlx::query::Query;
 use sqlx::sqlite::{Sqlite, SqliteArguments, SqliteConnection};
@@ -14,9 +15,8 @@ use crate::dml::copy_counts::{CopyCount, net_copy_counts};
 use crate::dml::net_changes::NetChange;
 use crate::dml::ordered_change::OrderedChange;
 use crate::dml::placeholder::with_placeholders;
-use crate::error::{check_copies, shorten_sql};
+use crate::error::check_copies;
 use crate::sql::layout::Layout;
-use crate::sql::names::{double_quote, sqlite_table};
 use crate::sql::pattern::RowPattern;
 
 /// Maximum number of bound values in a statement. SQLite's own limit is 32,766.
@@ -224,7 +224,7 @@ pub(crate) async fn count_matching(
         for pattern in chunk {
             query = bind_columns(query, layout, &layout.columns_with_value(pattern.values), pattern.values);
         }
-        let with_statement = |source| Error::SessionStatement { statement: shorten_sql(&sql), source };
+        let with_statement = &binlog_database::Error::in_statement(&sql);
         let row = query.fetch_one(&mut *connection).await.map_err(with_statement)?;
         found += u64::try_from(row.try_get::<i64, _>(0).map_err(with_statement)?).unwrap_or(0);
     }

@@ -7,6 +7,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use binlog_catalog::{Ddl, Event, SchemaChange, Transaction};
+use binlog_database::DbKind;
+use binlog_database::literal::sqlite_text;
+use binlog_database::names::{double_quote, sqlite_table_name};
 use binlog_types::{CommitTs, TableId};
 use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection, SqliteJournalMode, SqliteSynchronous};
 use sqlx::{AssertSqlSafe, ConnectOptions, Connection as _, Row as _};
@@ -14,13 +17,11 @@ use sqlx::{AssertSqlSafe, ConnectOptions, Connection as _, Row as _};
 use super::state::SavedState;
 use super::{rows, statements};
 use crate::ddl;
-use crate::ddl::dialect::{DbKind, Dialect};
+use crate::ddl::dialect::Dialect;
 use crate::ddl::recycle_bin::{self, BinContents};
 use crate::dml::batch::{Batch, split_at_table_changes};
 use crate::position::RowProgress;
 use crate::sql::layout::Layout;
-use crate::sql::literal::sqlite_text;
-use crate::sql::names::{double_quote, sqlite_table_name};
 use crate::warn_once::WarnOnce;
 use crate::{Checkpoint, Error, ErrorLocation, RecycleBin, SinkOptions};
 
@@ -46,7 +47,8 @@ impl SqliteSink {
             .foreign_keys(false)
             .busy_timeout(Duration::from_secs(30))
             .disable_statement_logging();
-        let connect_error = |source| Error::Connect { destination: path.display().to_string(), source };
+        let connect_error =
+            |source| binlog_database::Error::Connect { destination: path.display().to_string(), source };
         let mut connection = settings.connect().await.map_err(connect_error)?;
         let saved_state = if options.keep_checkpoint {
             let (schema, late_rows) = (&options.checkpoint_schema, options.late_rows);

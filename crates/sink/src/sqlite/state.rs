@@ -10,16 +10,16 @@
 //! is lower, somebody has rewound it on purpose. The sink then ignores the row, and logs a warning.
 
 use binlog_catalog::{Ddl, TableRef};
+use binlog_database::DbKind;
+use binlog_database::literal::sqlite_text;
+use binlog_database::names::sqlite_table;
 use binlog_types::{ClusterId, CommitTs, StartTs};
 use sqlx::sqlite::SqliteConnection;
 use sqlx::{AssertSqlSafe, Row as _};
 
 use crate::checkpoint::{TsMap, checkpoint_json, parse_checkpoint};
-use crate::ddl::dialect::DbKind;
 use crate::ddl::scope::{AppliedBefore, DdlScope};
 use crate::position::{RecordId, RowProgress};
-use crate::sql::literal::sqlite_text;
-use crate::sql::names::sqlite_table;
 use crate::{Checkpoint, Error};
 
 #[derive(Debug)]

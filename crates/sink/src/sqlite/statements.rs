@@ -1,12 +1,17 @@
 //! Runs the statements of a DDL in a SQLite file.
 
-use sqlx::AssertSqlSafe;
+use binlog_catalog::Ddl;
+use binlog_database::Session;
+use binlog_database::literal::sqlite_text;
 use sqlx::sqlite::SqliteConnection;
+use sqlx::{AssertSqlSafe, Connection as _};
 
 use super::copy;
 use crate::Error;
-use crate::ddl::DdlStatement;
-use crate::sql::literal::sqlite_text;
+use crate::ddl::dialect::Dialect;
+use crate::ddl::recycle_bin::BinContents;
+use crate::ddl::{DdlStatement, plan};
+use crate::warn_once::WarnOnce;
 
 /// Must run in a transaction.
 pub(crate) async fn run(
@@ -30,4 +35,16 @@ pub(crate) async fn run(
         result.map_err(with_statement)?;
     }
     Ok(())
+}
+
+/// Changes the tables of a SQLite file as `ddl` says, in one transaction. The position in the stream stays. Does
+/// nothing for a server.
+pub(crate) async fn alter_file(session: &mut Session, ddl: &Ddl) -> Result<(), Error> {
+    let Some(connection) = session.sqlite_connection() else { return Ok(()) };
+    let planned = plan(&Dialect::sqlite(), ddl, &BinContents::default(), false, &mut WarnOnce::default())?;
+    let begin = "BEGIN IMMEDIATE";
+    let mut transaction =
+        connection.begin_with(begin).await.map_err(binlog_database::Error::in_statement(begin))?;
+    run(&mut transaction, planned).await?;
+    Ok(transaction.commit().await.map_err(binlog_database::Error::in_statement("COMMIT"))?)
 }

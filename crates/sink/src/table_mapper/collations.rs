@@ -4,8 +4,9 @@ use std::collections::HashSet;
 
 use binlog_catalog::ddl::{Statement, Subject};
 use binlog_catalog::sql::tokens;
+use binlog_database::Session;
 
-use crate::{Error as SinkError, Session};
+use crate::Error as SinkError;
 
 /// Chooses the collations of databases and tables in the destination.
 ///

@@ -2,15 +2,14 @@
 
 use binlog_catalog::Ddl;
 use binlog_catalog::ddl::{Statement, Subject};
-use binlog_catalog::sql::{Token, tokens};
+use binlog_catalog::sql::{Token, backtick, tokens};
+use binlog_database::{StatementOutcome, shorten_sql};
 use binlog_types::{Doubt, DoubtCause};
 
 use super::TableMapper;
 use super::error::MapperError as Error;
 use super::spelling::respell;
-use crate::StatementOutcome;
 use crate::ddl::hidden_key::DROP_HIDDEN_KEY;
-use crate::error::shorten_sql;
 
 impl TableMapper {
     /// Runs a DDL. `unsure`: an earlier run may have run it already.
@@ -103,7 +102,7 @@ impl TableMapper {
             Err(error) if self.can_skip(statement) && !error.is_retryable() => {
                 Ok(StatementOutcome::Unsupported(error.to_string()))
             }
-            result => result.map_err(|source| Error::Sink { position, source }),
+            result => result.map_err(|source| Error::Sink { position, source: source.into() }),
         }
     }
 
@@ -121,7 +120,7 @@ impl TableMapper {
         let (database, table) = (added.table.0.unwrap_or_default(), added.table.1);
         let position = ddl.commit_ts.ts().prev().into();
         let described = self.session.describe(&database, &table).await;
-        let described = described.map_err(|source| Error::Sink { position, source })?;
+        let described = described.map_err(|source| Error::Sink { position, source: source.into() })?;
         let Some(key) = described.as_ref().and_then(|table| table.primary_key()) else {
             // The server refused a second primary key, but the table shows none. So its key is hidden.
             return match statement.with_first_clause(DROP_HIDDEN_KEY) {
@@ -189,14 +188,14 @@ impl TableMapper {
         let to = (to.0.unwrap_or_default(), to.1);
         let position = ddl.commit_ts.ts().prev().into();
         let databases = self.session.databases_with_table(&from).await;
-        let databases = databases.map_err(|source| Error::Sink { position, source })?;
+        let databases = databases.map_err(|source| Error::Sink { position, source: source.into() })?;
         match databases.as_slice() {
             [database] if !database.eq_ignore_ascii_case(&to.0) => Ok(Some(format!(
                 "RENAME TABLE {}.{} TO {}.{}",
-                quote_name(database),
-                quote_name(&from),
-                quote_name(&to.0),
-                quote_name(&to.1)
+                backtick(database),
+                backtick(&from),
+                backtick(&to.0),
+                backtick(&to.1)
             ))),
             [_, _, ..] => Err(Error::DdlFailed {
                 commit_ts: ddl.commit_ts,
@@ -214,10 +213,6 @@ impl TableMapper {
     fn can_skip(&self, statement: &Statement<'_>) -> bool {
         !self.session.is_tidb() && touches_no_rows(statement.text)
     }
-}
-
-fn quote_name(name: &str) -> String {
-    format!("`{}`", name.replace('`', "``"))
 }
 
 /// Whether a statement changes no rows and no columns. Such a statement may be skipped if the destination does not support it. Examples are

@@ -4,10 +4,11 @@
 
 use binlog_catalog::ddl::TextSchema;
 use binlog_catalog::{Ddl, SchemaChange};
+use binlog_database::Session;
 use binlog_types::{ClusterId, CommitTs};
 
 use super::error::MapperError as Error;
-use crate::{Session, SinkOptions};
+use crate::SinkOptions;
 
 #[derive(Debug)]
 pub(super) struct DdlLog {
@@ -24,7 +25,8 @@ impl DdlLog {
         options: &SinkOptions,
         checkpoint: CommitTs,
     ) -> Result<Self, Error> {
-        let sink_error = |source| Error::Sink { position: checkpoint, source };
+        let sink_error =
+            |source: binlog_database::Error| Error::Sink { position: checkpoint, source: source.into() };
         let (table, cluster) =
             (session.quoted_table_name(&options.checkpoint_schema, "ddl_log"), options.cluster_id);
         let sql = format!(
@@ -51,7 +53,7 @@ impl DdlLog {
         let query = session.text_literal(&ddl.query);
         let sql = format!("REPLACE INTO {} VALUES ('{}', {commit_ts}, {query})", self.table, self.cluster);
         let position = commit_ts.ts().prev().into();
-        session.execute(&sql).await.map_err(|source| Error::Sink { position, source })?;
+        session.execute(&sql).await.map_err(|source| Error::Sink { position, source: source.into() })?;
         Ok(changes)
     }
 }

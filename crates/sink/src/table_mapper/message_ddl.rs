@@ -5,11 +5,11 @@ use std::sync::Arc;
 use binlog_catalog::ddl::{Name, Statement, StatementEffect};
 use binlog_catalog::sql::tokens;
 use binlog_catalog::{Ddl, Event, SchemaChange, Table, TableRef};
+use binlog_database::names::backtick;
 use binlog_types::{CommitTs, SchemaVersion, TableId};
 
 use super::TableMapper;
 use super::error::MapperError as Error;
-use crate::sql::names::backtick;
 use crate::{Checkpoint, Sink};
 
 impl TableMapper {
@@ -72,7 +72,8 @@ impl TableMapper {
             self.mappings.clear();
             let (position, changes) =
                 (ddl.commit_ts.ts().prev().into(), vec![SchemaChange::AlterTable { before, after }]);
-            let altered = self.session.alter_file(&Ddl { changes, ..ddl }).await;
+            let altered =
+                crate::sqlite::statements::alter_file(&mut self.session, &Ddl { changes, ..ddl }).await;
             altered.map_err(|source| Error::Sink { position, source })?;
         } else {
             self.run_ddl(&ddl, false).await?;

@@ -16,12 +16,13 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use binlog_catalog::{ChangeKind, Column, Row, Table, TableRef, Transaction};
+use binlog_database::{Destination, Session};
 use binlog_types::{CommitTs, StartTs};
 
 use self::collations::Collations;
 use self::ddl_log::DdlLog;
 use self::error::MapperError as Error;
-use crate::{Destination, Doubts, Session, SinkOptions};
+use crate::{Doubts, SinkOptions};
 
 /// The capacity of the mapping cache. When the cache is full, it is cleared.
 const MAX_MAPPINGS: usize = 4096;
@@ -57,7 +58,7 @@ impl TableMapper {
     /// byte by byte.
     pub async fn open(destination: &Destination, compares_bytes: bool) -> Result<Self, Error> {
         let sink_error = |source| Error::Sink { position: CommitTs::ZERO, source };
-        let mut session = Session::open(destination).await.map_err(sink_error)?;
+        let mut session = Session::open(destination).await.map_err(crate::Error::from).map_err(sink_error)?;
         let collations = Collations::read(&mut session, compares_bytes).await.map_err(sink_error)?;
         Ok(TableMapper {
             session,
@@ -154,10 +155,12 @@ impl TableMapper {
             return log.definitions.table(&name.0, &name.1).cloned().ok_or_else(missing);
         }
         let described = self.session.describe(&name.0, &name.1).await;
-        let described =
-            described.map_err(|source| Error::Sink { position: commit_ts.ts().prev().into(), source })?;
+        let described = described.map_err(|source| Error::Sink {
+            position: commit_ts.ts().prev().into(),
+            source: source.into(),
+        })?;
         let table = described.ok_or_else(missing)?;
-        if crate::key_columns(&table).is_none() {
+        if table.key_columns().is_none() {
             tracing::warn!(table = %format!("{}.{}", name.0, name.1), "the table has no key, so its rows are applied one after the other, which is slower");
         }
         let table = TableRef { schema: file_table.schema.clone(), table: Arc::new(table) };

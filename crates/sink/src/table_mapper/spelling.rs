@@ -2,10 +2,10 @@
 
 use binlog_catalog::ddl::{Statement, Subject, rename_databases};
 use binlog_catalog::sql::tokens;
+use binlog_database::names::backtick;
+use binlog_database::{Session, literal};
 
-use crate::sql::literal;
-use crate::sql::names::backtick;
-use crate::{Error, Session};
+use crate::Error;
 
 /// Returns the text with the destination's names for the databases and tables that it has in another case.
 pub(super) async fn respell(session: &mut Session, query: &str) -> Result<String, Error> {

@@ -1,10 +1,10 @@
 use binlog_catalog::{Chunk, Column, ColumnType, Ddl, RowChange, TableBuilder, Value};
+use binlog_database::MySqlDestination;
 use binlog_testkit::{Mysql, SqlServer};
 use binlog_types::{JobId, SchemaVersion, TableId};
 
 use super::ddl::touches_no_rows;
 use super::*;
-use crate::MySqlDestination;
 
 async fn mapper(server: &SqlServer) -> TableMapper {
     mapper_of(server, false).await

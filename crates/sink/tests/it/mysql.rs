@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use binlog_catalog::{ColumnType, Event, SchemaChange, Table, TableRef, Value, flag, tp};
-use binlog_sink::{Destination, MySqlDestination, Sink, SinkOptions};
+use binlog_database::{Destination, MySqlDestination};
+use binlog_sink::{Sink, SinkOptions};
 use binlog_testkit::{Mysql, ServerKind, SqlServer};
 
 use crate::support::{
@@ -29,7 +30,7 @@ async fn a_password_needs_no_tls() {
     server.sql("CREATE USER app@'127.0.0.1' IDENTIFIED BY 'sécret'").unwrap();
     let Destination::MySql(destination) = destination_of(&server) else { unreachable!() };
     let destination = MySqlDestination { user: "app".into(), password: "sécret".into(), ..destination };
-    binlog_sink::Session::open(&Destination::MySql(destination))
+    binlog_database::Session::open(&Destination::MySql(destination))
         .await
         .unwrap()
         .execute("DO 1")

@@ -1,7 +1,8 @@
 //! Session settings, checkpoint tables, loopback marks, and missing columns.
 
 use binlog_catalog::ColumnType;
-use binlog_sink::{Checkpoint, Destination, Error, LoopbackMarks, MySqlDestination, Sink, SinkOptions};
+use binlog_database::{Destination, MySqlDestination};
+use binlog_sink::{Checkpoint, Error, LoopbackMarks, Sink, SinkOptions};
 use binlog_testkit::{Mariadb, SqlServer};
 use binlog_types::{CommitTs, SchemaVersion};
 
@@ -213,7 +214,7 @@ async fn a_server_with_only_old_ciphers_is_reached_unless_tls_is_demanded() {
         Mariadb::start_with(&[&cert, &key, "--tls-version=TLSv1.2", "--ssl-cipher=ECDHE-ECDSA-AES256-SHA"])
             .unwrap();
     let mut destination = mysql(&server);
-    binlog_sink::Session::open(&Destination::MySql(destination.clone())).await.unwrap().close().await;
+    binlog_database::Session::open(&Destination::MySql(destination.clone())).await.unwrap().close().await;
     destination.tls.ssl_ca = authority.ca().display().to_string();
-    assert!(binlog_sink::Session::open(&Destination::MySql(destination)).await.is_err());
+    assert!(binlog_database::Session::open(&Destination::MySql(destination)).await.is_err());
 }

@@ -72,14 +72,14 @@ impl RestoreRow {
         })
     }
 
-    /// Returns the row as SQL for VALUES.
+    /// Returns the row as a list of literals.
     pub(super) fn to_values(&self) -> String {
         let text = |text: &str| format!("'{}'", without_backslashes(text).replace('\'', "''"));
         let number = |ts: Option<CommitTs>| ts.map_or("NULL".to_owned(), |ts| ts.to_string());
         let (after, first_event) = (number(self.after), number(self.first_event));
         let gaps: Vec<String> = self.gaps.iter().map(|gap| gap.replace('\n', " ")).collect();
         format!(
-            "(1, {}, {}, {}, {after}, {first_event}, {})",
+            "1, {}, {}, {}, {after}, {first_event}, {}",
             text(&self.identity),
             self.stage.to_number(),
             self.through,

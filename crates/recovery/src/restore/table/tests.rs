@@ -1,6 +1,6 @@
 //! The record of restores in real databases.
 
-use binlog_sink::MySqlDestination;
+use binlog_database::MySqlDestination;
 use binlog_testkit::SqlServer;
 use binlog_types::CommitTs;
 
@@ -80,7 +80,7 @@ async fn a_new_restore_deletes_earlier_progress() {
         let left = server.sql(&format!("SHOW TABLES FROM {SCHEMA}")).unwrap();
         assert_eq!(
             left.trim(),
-            RESTORE_TABLE,
+            RESTORE.name,
             "the progress of the one before is forgotten, the record is not"
         );
     }

@@ -11,14 +11,15 @@ use std::time::Duration;
 
 use binlog_catalog::{ChangeKind, ColumnType, Event, RowChange, TableBuilder, TableFilter, TableRef, Value};
 use binlog_changes::{MemoryLimits, NetChange};
+use binlog_database::Session;
 use binlog_range::{Bounds, ClusterAccess, RangeSettings, Source};
-use binlog_sink::{GuardedChange, Session};
+use binlog_sink::GuardedChange;
 use binlog_testkit::{Comparison, Mariadb, SqlServer, assert_same, fixtures};
 use binlog_types::{SchemaVersion, TableId};
 use tokio::time::sleep;
 
 use super::*;
-use crate::restore::table::{SCHEMA, UNDO_TABLE};
+use crate::own_tables::{SCHEMA, UNDO};
 use crate::undo::UndoScope;
 use crate::undo::tests::{common, destination, events, fill, mark, scope, undo_of};
 
@@ -79,7 +80,7 @@ async fn add_pause(settings: &UndoSettings) -> Session {
     table.session.close().await;
     let mut session = Session::open(database).await.unwrap();
     let trigger = format!(
-        "CREATE TRIGGER {SCHEMA}.pause BEFORE UPDATE ON {SCHEMA}.{UNDO_TABLE} FOR EACH ROW \
+        "CREATE TRIGGER {SCHEMA}.pause BEFORE UPDATE ON {SCHEMA}.undo FOR EACH ROW \
          IF NEW.done_changes > 120 THEN DO GET_LOCK('pause', 60); END IF"
     );
     session.execute(&trigger).await.unwrap();
@@ -133,7 +134,7 @@ async fn an_undo_resumes_after_a_kill_and_after_a_conflict() {
     let mut settings = settings(&server);
     let mut other = add_pause(&settings).await;
     let done = || -> u64 {
-        let sql = format!("SELECT done_changes FROM {SCHEMA}.{UNDO_TABLE}");
+        let sql = format!("SELECT done_changes FROM {SCHEMA}.undo");
         server.sql(&sql).unwrap().trim().parse().unwrap()
     };
 
@@ -175,7 +176,7 @@ async fn an_undo_resumes_after_a_kill_and_after_a_conflict() {
     let report = run(&settings, plan()).await.unwrap();
     assert_eq!((report.conflict_count, report.take_back), (1, None));
     assert_eq!(report.conflicts[0].row, format!("bank.accounts (id = {account})"));
-    let state = server.sql(&format!("SELECT state FROM {SCHEMA}.{UNDO_TABLE}")).unwrap();
+    let state = server.sql(&format!("SELECT state FROM {SCHEMA}.undo")).unwrap();
     assert_eq!(state.trim(), "finished");
 
     let mut expected = fixtures::contents("txn", "t006").unwrap();
@@ -221,7 +222,7 @@ async fn in_tidb_an_undo_names_the_command_that_takes_it_back() {
     let report = undo.run(plan, &settings, pin!(std::future::pending())).await.unwrap();
     let command = report.take_back.unwrap();
     assert!(command.contains(&format!("-start {} -of-undo ", through.raw() + 1)), "{command}");
-    let saved = server.sql(&format!("SELECT take_back FROM {SCHEMA}.{UNDO_TABLE}")).unwrap();
+    let saved = server.sql(&format!("SELECT take_back FROM {SCHEMA}.undo")).unwrap();
     assert_eq!(saved.trim(), command);
 }
 
@@ -229,7 +230,7 @@ async fn in_tidb_an_undo_names_the_command_that_takes_it_back() {
 fn only_the_changes_of_the_named_undo_are_taken_back() {
     let mut events = events("txn");
     let (after, through) = (mark("txn", "t006"), mark("txn", "t012"));
-    let table = TableBuilder::new(TableId(1 << 40), UNDO_TABLE, SchemaVersion(1))
+    let table = TableBuilder::new(TableId(1 << 40), UNDO.name, SchemaVersion(1))
         .column("id", ColumnType::varchar(64))
         .primary_key(&["id"])
         .build();

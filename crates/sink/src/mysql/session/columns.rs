@@ -9,17 +9,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_catalog::{Column, Ddl, Event, SchemaChange, Table, TableKind, TableRef, doubt_about};
+use binlog_database::literal;
 use binlog_types::{CommitTs, DoubtCause};
 use sqlx::Row as _;
 use tokio::time::Instant;
 
-use crate::ddl::hidden_key;
 use crate::ddl::zoned_columns::is_zoned;
-use crate::mysql::session::connection::Connection;
+use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::session::width::{DestinationType, is_narrower};
 use crate::mysql::work::pipeline::Pipeline;
 use crate::sql::layout::TableDifferences;
-use crate::sql::literal;
 use crate::{Doubts, Error};
 
 /// How often to reread the definition of a table that lacks columns, in case somebody has added them.
@@ -271,7 +270,7 @@ async fn read_columns(
     for row in connection.fetch(&sql).await.map_err(&sink_error)? {
         let text = |index: usize| row.try_get_unchecked::<String, _>(index).map_err(&sink_error);
         let (column, extra) = (text(0)?.to_lowercase(), text(1)?.to_uppercase());
-        if hidden_key::is_hidden_key(&column, &extra) {
+        if binlog_database::describe::is_hidden_key(&column, &extra) {
             continue;
         }
         let generated = extra.contains("GENERATED") && !extra.contains("DEFAULT_GENERATED");

@@ -3,7 +3,7 @@
 use sqlx::Row as _;
 
 use crate::Error;
-use crate::mysql::session::connection::Connection;
+use crate::mysql::session::sink_connection::Connection;
 
 /// Minimum number of connections to leave free for other clients.
 const MIN_SPARE_CONNECTIONS: u64 = 2;

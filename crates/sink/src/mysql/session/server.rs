@@ -2,12 +2,13 @@
 
 use std::collections::HashSet;
 
+use binlog_database::DbKind;
 use binlog_types::Zone;
 use sqlx::Row as _;
 
 use crate::Error;
-use crate::ddl::dialect::{DbKind, Dialect};
-use crate::mysql::session::connection::Connection;
+use crate::ddl::dialect::Dialect;
+use crate::mysql::session::sink_connection::Connection;
 
 #[derive(Debug)]
 pub(crate) struct Server {
@@ -27,10 +28,7 @@ impl Server {
         connection.open().await?;
         let sink_error = Error::cannot("ask the server for its version");
         let rows = connection
-            .fetch(&format!(
-                "SELECT {}, @@max_allowed_packet, @@global.time_zone",
-                crate::ddl::dialect::VERSION
-            ))
+            .fetch(&format!("SELECT {}, @@max_allowed_packet, @@global.time_zone", binlog_database::VERSION))
             .await
             .map_err(&sink_error)?;
         let row = rows.first().ok_or_else(|| sink_error(sqlx::Error::RowNotFound))?;
@@ -58,7 +56,7 @@ impl Server {
                     }
                 }
                 // 1054: MariaDB before 10.10 does not have this column.
-                Err(error) if crate::error_class::server_code(&error) == Some(1054) => {}
+                Err(error) if binlog_database::error_class::server_code(&error) == Some(1054) => {}
                 Err(error) => return Err(sink_error(error)),
             }
         }

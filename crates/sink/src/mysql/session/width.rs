@@ -1,8 +1,7 @@
 //! Checks whether a column of the destination can store all values of the source's column.
 
 use binlog_catalog::{Column, tp};
-
-use super::describe::{type_arguments, type_code};
+use binlog_database::describe::{type_arguments, type_code};
 
 /// The type of a column, as the destination's server describes it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -8,15 +8,15 @@
 
 use std::time::Duration;
 
+use binlog_database::literal;
+use binlog_database::names::backtick;
 use binlog_types::{ClusterId, CommitTs};
 use sqlx::Row as _;
 use tokio::time::Instant;
 
 use super::topic_row;
 use crate::checkpoint::{TsMap, checkpoint_json, parse_checkpoint};
-use crate::mysql::session::connection::Connection;
-use crate::sql::literal;
-use crate::sql::names::backtick;
+use crate::mysql::session::sink_connection::Connection;
 use crate::{Checkpoint, Error, SinkOptions};
 
 const DEFAULT_TABLE: &str = "checkpoint";
@@ -155,7 +155,7 @@ impl CheckpointTable {
     /// Makes later statements fail if the separate server of the checkpoint table may have lost commits.
     pub(super) async fn pin_separate_server(&mut self) -> Result<(), Error> {
         let Some(connection) = &mut self.separate_connection else { return Ok(()) };
-        connection.pin_server(true).await.map(drop)
+        connection.pin_server(true).await.map_err(Error::cannot("identify the server")).map(drop)
     }
 
     /// Whether the checkpoint differs from its copy in the destination because one of the servers has lost commits.

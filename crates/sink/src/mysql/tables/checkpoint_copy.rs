@@ -3,13 +3,13 @@
 //! Either server can lose its last commits in a failover. The copy is lost together with the rows, so it says what the
 //! destination really has. The sink writes it before each checkpoint.
 
+use binlog_database::literal;
+use binlog_database::names::mysql_table;
 use binlog_types::ClusterId;
 use sqlx::Row as _;
 
 use crate::checkpoint::{TsMap, checkpoint_json, parse_checkpoint};
-use crate::mysql::session::connection::Connection;
-use crate::sql::literal;
-use crate::sql::names::mysql_table;
+use crate::mysql::session::sink_connection::Connection;
 use crate::{Checkpoint, Error};
 
 #[derive(Debug)]

@@ -3,7 +3,7 @@
 //! The first statement of each transaction updates a row of the mark table. The drainer in the other direction sees
 //! this row change in the destination's binlogs, and skips the transaction. DDL has no mark.
 
-use crate::mysql::session::connection::Connection;
+use crate::mysql::session::sink_connection::Connection;
 use crate::{Error, LoopbackMarks};
 
 /// The database of the mark table.

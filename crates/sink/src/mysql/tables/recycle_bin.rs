@@ -1,11 +1,11 @@
 //! Reads which tables a server has in its recycle bin.
 
+use binlog_database::DbKind;
 use sqlx::Row as _;
 
-use crate::ddl::dialect::DbKind;
 use crate::ddl::recycle_bin::{self, BinContents};
-use crate::mysql::session::connection::Connection;
 use crate::mysql::session::server::Server;
+use crate::mysql::session::sink_connection::Connection;
 use crate::{Error, RecycleBin};
 
 /// Lists the tables in the recycle bin. Not needed for TiDB, which can recover dropped tables itself.

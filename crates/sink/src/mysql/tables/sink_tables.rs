@@ -4,14 +4,14 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
+use binlog_database::literal;
+use binlog_database::names::mysql_table;
 use binlog_types::{ClusterId, CommitTs, StartTs};
 use sqlx::Row as _;
 
 use crate::Error;
-use crate::mysql::session::connection::Connection;
+use crate::mysql::session::sink_connection::Connection;
 use crate::position::{RecordId, RowProgress};
-use crate::sql::literal;
-use crate::sql::names::mysql_table;
 
 /// Access to the two tables, which all connections of a sink share.
 #[derive(Debug)]

@@ -11,18 +11,18 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use binlog_database::names::backtick;
+use binlog_database::writer::Writer;
 use binlog_types::{CommitTs, StartTs};
 use sqlx::Row as _;
 
 use crate::checkpoint::{TsMap, checkpoint_json};
 use crate::ddl::scope::{AppliedBefore, DdlScope};
-use crate::mysql::session::connection::Connection;
-use crate::mysql::session::writer::Writer;
+use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::tables::checkpoint::CheckpointTable;
 use crate::mysql::tables::checkpoint_copy::CheckpointCopy;
 use crate::mysql::tables::sink_tables::{Intent, SinkTables};
 use crate::position::{RecordId, RowProgress};
-use crate::sql::names::backtick;
 use crate::{Checkpoint, Error, SinkOptions};
 
 #[derive(Debug)]

@@ -1,8 +1,9 @@
 //! The statements for a checkpoint in the format of the original's arbiter: a row for each Kafka topic, with the
 //! commit_ts, and a status that is 0 after a clean stop.
 
+use binlog_database::literal;
+
 use crate::Checkpoint;
-use crate::sql::literal;
 
 /// The row as the text of a drainer's checkpoint, so that all other code handles only that format.
 const AS_TEXT: &str = r#"concat('{"consistent":', if(status = 0, 'true', 'false'), ',"commitTS":', ts, ',"ts-map":{},"schema-version":0}')"#;

@@ -10,6 +10,7 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use binlog_catalog::{Column, Row, Value};
+use binlog_database::literal::lossy_text;
 use binlog_types::CommitTs;
 use sqlx::Row as _;
 
@@ -17,10 +18,9 @@ use crate::ErrorLocation;
 use crate::dml::copy_counts::CopyCount;
 use crate::dml::statement;
 use crate::error::check_copies;
-use crate::mysql::session::connection::Connection;
+use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::work::row_statement::{Limits, RowError};
 use crate::sql::layout::Layout;
-use crate::sql::literal::lossy_text;
 use crate::sql::pattern::count_query;
 
 /// Maximum number of different rows in a [`BulkDelete`].

@@ -3,17 +3,19 @@
 use std::collections::HashMap;
 
 use binlog_catalog::{Column, SchemaChange, TableKind, doubt_about};
+use binlog_database::connection::Backoff;
+use binlog_database::error_class::{
+    ALREADY_DONE, ErrorClass, MISSING_OBJECT, MULTIPLE_PRIMARY_KEYS, classify, server_code,
+};
+use binlog_database::{NotApplied, literal, shorten_sql};
 use binlog_types::{DoubtCause, server_message_without_values};
 use sqlx::Row as _;
 
-use crate::ddl::{DdlStatement, defined_columns, hidden_key};
-use crate::error::shorten_sql;
-use crate::error_class::{ErrorClass, classify, server_code};
-use crate::mysql::session::connection::{Backoff, Connection};
+use crate::ddl::{DdlStatement, defined_columns};
+use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::tables::sink_tables::{Intent, SinkTables};
 use crate::position::RecordId;
-use crate::sql::literal;
-use crate::{Error, ErrorLocation, NotApplied};
+use crate::{Error, ErrorLocation};
 
 /// A DDL to apply. If an earlier run started it, the statements recorded as finished are skipped. The next statement
 /// may also have finished without being recorded. The server's error then reveals that.
@@ -147,7 +149,8 @@ impl DdlRun {
                 result = connection.add_sql_modes(&statement.sql_modes).await;
             }
             if let Some(schema) = statement.default_schema.as_ref().filter(|_| result.is_ok()) {
-                result = connection.execute(&format!("USE {}", crate::sql::names::backtick(schema))).await;
+                result =
+                    connection.execute(&format!("USE {}", binlog_database::names::backtick(schema))).await;
             }
             if result.is_ok() {
                 result = connection.execute_ddl(sql).await;
@@ -159,7 +162,7 @@ impl DdlRun {
                 && let Some(added) = &statement.primary_key
             {
                 let key_columns = read_primary_key(connection, &statement.location).await?;
-                if matches!(&key_columns[..], [name] if name == hidden_key::COLUMN_NAME) {
+                if matches!(&key_columns[..], [name] if name == binlog_database::describe::HIDDEN_KEY) {
                     sql = &added.replace_hidden_key;
                     continue;
                 }
@@ -226,14 +229,6 @@ async fn read_primary_key(
     let rows = connection.fetch(&sql).await.map_err(&read_error)?;
     rows.iter().map(|row| row.try_get_unchecked(0)).collect::<Result<_, _>>().map_err(read_error)
 }
-
-/// Error code: the statement adds a primary key to a table that has one.
-pub(crate) const MULTIPLE_PRIMARY_KEYS: u32 = 1068;
-/// Error codes: the statement creates something that exists, or drops something that does not.
-pub(crate) const ALREADY_DONE: [u32; 9] = [1007, 1008, 1050, 1051, 1060, 1061, 1068, 1091, 1831];
-/// Error codes: the statement changes something that does not exist. If the statement may have run before, the sink
-/// treats it as already done.
-pub(crate) const MISSING_OBJECT: [u32; 4] = [1049, 1054, 1146, 1176];
 
 /// Error code: the server does not know the time zone.
 const UNKNOWN_TIME_ZONE: u32 = 1298;

@@ -1,7 +1,7 @@
 //! The work that the sink gives to its connections.
 
 use crate::Error;
-use crate::mysql::session::connection::Connection;
+use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::tables::sink_tables::SinkTables;
 use crate::mysql::work::ddl::DdlRun;
 use crate::mysql::work::progress_transaction::ProgressTransaction;

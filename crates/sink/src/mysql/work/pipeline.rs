@@ -6,7 +6,7 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
 use crate::Error;
-use crate::mysql::session::connection::Connection;
+use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::tables::sink_tables::SinkTables;
 use crate::mysql::work::job::{Job, PlannedJob};
 use crate::schedule::Scheduler;

@@ -7,15 +7,17 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use binlog_catalog::{ChangeKind, Row};
+use binlog_database::connection::Backoff;
+use binlog_database::error_class::{ErrorClass, classify};
+use binlog_database::server_identity::LostCommits;
+use binlog_database::{NotApplied, shorten_sql};
 use binlog_types::CommitTs;
 
 use crate::dml::copy_counts::{CopyCount, net_copy_counts};
 use crate::dml::ordered_change::OrderedChange;
 use crate::dml::statement;
-use crate::error::{check_copies, shorten_sql};
-use crate::error_class::{ErrorClass, classify};
-use crate::mysql::session::connection::{Backoff, Connection};
-use crate::mysql::session::server_identity::LostCommits;
+use crate::error::check_copies;
+use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::tables::sink_tables::SinkTables;
 use crate::mysql::work::bulk_delete::{BulkDelete, PlannedDelete, plan_deletes};
 use crate::mysql::work::row_statement::{
@@ -23,7 +25,7 @@ use crate::mysql::work::row_statement::{
 };
 use crate::position::RowProgress;
 use crate::sql::layout::Layout;
-use crate::{Error, ErrorLocation, NotApplied};
+use crate::{Error, ErrorLocation};
 
 /// Maximum number of changes of keyless tables in one transaction. Does not apply with `keep_transactions_whole` or
 /// `late_rows`. Larger transactions need fewer table scans when the same rows change repeatedly.

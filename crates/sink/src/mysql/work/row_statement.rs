@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use binlog_database::error_class::server_code;
 use binlog_types::CommitTs;
 
-use crate::error_class::server_code;
-use crate::mysql::session::connection::Connection;
+use crate::mysql::session::sink_connection::Connection;
 use crate::{Error, ErrorLocation};
 
 #[derive(Clone, Copy, Debug)]

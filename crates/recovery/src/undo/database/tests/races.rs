@@ -98,7 +98,7 @@ async fn an_undo_is_not_repeated_after_a_failed_attempt_to_take_it_back() {
     let server = server(|_| None);
     let settings = settings(&server);
     run_until(&settings, deleted_log(), &server, 100).await.unwrap_err();
-    let id = server.sql(&format!("SELECT id FROM {SCHEMA}.{UNDO_TABLE}")).unwrap().trim().to_owned();
+    let id = server.sql(&format!("SELECT id FROM {SCHEMA}.undo")).unwrap().trim().to_owned();
     let mut back = settings.clone();
     (back.undo_id, back.selection_text, back.skip_conflicts) = (Some(id), "back".to_owned(), true);
     let ready = pin!(std::future::ready(()));

@@ -14,7 +14,7 @@ fn collect_changes(server: &SqlServer) {
     let trigger = |event: &str, old: &str, new: &str| {
         format!(
             "CREATE TRIGGER shop.{event} AFTER {event} ON shop.users FOR EACH ROW INSERT INTO shop.changes \
-             SELECT NULL, id, done_changes, {old}, {new} FROM {SCHEMA}.{UNDO_TABLE} ORDER BY state = 'abandoned', done_changes DESC LIMIT 1;"
+             SELECT NULL, id, done_changes, {old}, {new} FROM {SCHEMA}.undo ORDER BY state = 'abandoned', done_changes DESC LIMIT 1;"
         )
     };
     let (old, new, none) = ("OLD.id, OLD.email", "NEW.id, NEW.email", "NULL, NULL");
@@ -30,7 +30,7 @@ fn collect_changes(server: &SqlServer) {
 
 /// Returns the id of the undo, and its binlogs: one transaction for each part.
 fn binlogs(server: &SqlServer) -> (String, Vec<Event>) {
-    let undo_table = TableBuilder::new(TableId(9), UNDO_TABLE, SchemaVersion(1))
+    let undo_table = TableBuilder::new(TableId(9), UNDO.name, SchemaVersion(1))
         .column("id", ColumnType::varchar(64))
         .primary_key(&["id"])
         .build();

@@ -74,7 +74,7 @@ pub(super) fn count(server: &SqlServer, condition: &str) -> i64 {
 }
 
 fn done(server: &SqlServer) -> u64 {
-    let sql = format!("SELECT MAX(done_changes) FROM {SCHEMA}.{UNDO_TABLE}");
+    let sql = format!("SELECT MAX(done_changes) FROM {SCHEMA}.undo");
     server.sql(&sql).ok().and_then(|text| text.trim().parse().ok()).unwrap_or(0)
 }
 

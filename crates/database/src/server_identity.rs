@@ -4,7 +4,7 @@
 //! restarted may lack them, too: it did not sync them, or it came back from a snapshot of its disk. Then the sink stops,
 //! because it does not know which rows are missing.
 //! A new sink continues from the checkpoint that the server has (see
-//! [`Error::may_have_lost_rows`](crate::Error::may_have_lost_rows)).
+//! [`LostCommits`]).
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -14,7 +14,7 @@ use sqlx::Row as _;
 use sqlx::mysql::MySqlConnection;
 use tokio::time::Instant;
 
-use crate::ddl::dialect::DbKind;
+use crate::DbKind;
 
 /// How much the computed start time of the same server may vary: servers report their uptime in whole seconds.
 const UPTIME_TOLERANCE: Duration = Duration::from_secs(2);
@@ -41,7 +41,7 @@ impl ServerState {
         for sql in [
             "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('hostname', 'port', 'server_id', 'server_uuid', \
              'group_replication_group_name', 'innodb_flush_log_at_trx_commit')",
-            &format!("SELECT 'version', {}", crate::ddl::dialect::VERSION),
+            &format!("SELECT 'version', {}", crate::VERSION),
             "SHOW GLOBAL STATUS WHERE Variable_name IN ('Uptime', 'wsrep_cluster_state_uuid')",
         ] {
             for row in sqlx::raw_sql(sqlx::AssertSqlSafe(sql)).fetch_all(&mut *connection).await? {
@@ -71,7 +71,7 @@ impl ServerState {
 
 /// The server to which all connections of a sink write.
 #[derive(Debug)]
-pub(crate) struct ServerInstance {
+pub struct ServerInstance {
     /// The server's state when the sink was opened.
     initial: ServerState,
     /// A new sink can continue from a checkpoint. Without one, stopping costs all the work, so the sink trusts a
@@ -80,7 +80,8 @@ pub(crate) struct ServerInstance {
 }
 
 impl ServerInstance {
-    pub(crate) async fn of(connection: &mut MySqlConnection, has_checkpoint: bool) -> sqlx::Result<Self> {
+    /// Asks the server who it is. `has_checkpoint`: the caller can continue from a checkpoint after an error.
+    pub async fn of(connection: &mut MySqlConnection, has_checkpoint: bool) -> sqlx::Result<Self> {
         Ok(ServerInstance { initial: ServerState::of(connection).await?, has_checkpoint })
     }
 
@@ -110,15 +111,16 @@ impl ServerInstance {
 #[error(
     "the destination may have lost acknowledged rows: {0}. The next start continues from the checkpoint that the destination has now"
 )]
-pub(crate) struct LostCommits(String);
+pub struct LostCommits(String);
 
 impl LostCommits {
-    pub(crate) fn error(reason: String) -> sqlx::Error {
+    /// Wraps the reason in an error that no retry follows.
+    pub fn error(reason: String) -> sqlx::Error {
         sqlx::Error::Configuration(Box::new(LostCommits(reason)))
     }
 
     /// Whether lost commits are the cause of `error`.
-    pub(crate) fn caused(error: &sqlx::Error) -> bool {
+    pub fn caused(error: &sqlx::Error) -> bool {
         matches!(error, sqlx::Error::Configuration(inner) if inner.is::<LostCommits>())
     }
 }

@@ -8,13 +8,12 @@ use sqlx::mysql::{MySqlConnection, MySqlRow};
 use sqlx::{AssertSqlSafe, Connection as _, Row as _};
 use tokio::time::Instant;
 
+use crate::error::Error;
 use crate::error_class::{ErrorClass, classify, is_refused_value};
-use crate::mysql::session::opening::{self, SessionId};
-use crate::mysql::session::server_identity::ServerInstance;
-use crate::mysql::session::views;
-use crate::mysql::session::writer::Writer;
-use crate::sql::literal;
-use crate::{Doubts, Error, MySqlDestination, NotApplied, StatementKind, StatementObserver};
+use crate::opening::{self, SessionId};
+use crate::server_identity::ServerInstance;
+use crate::writer::Writer;
+use crate::{MySqlDestination, NotApplied, StatementKind, StatementObserver, literal, views};
 
 /// Maximum number of attempts. With backoff they span over four minutes, enough for a server to restart.
 const MAX_ATTEMPTS: u32 = 60;
@@ -31,8 +30,9 @@ pub(crate) enum TimeLimit {
     None,
 }
 
+/// A connection to a server. If it is lost, the next statement opens a new one.
 #[derive(Debug)]
-pub(crate) struct Connection {
+pub struct Connection {
     destination: MySqlDestination,
     /// `None`: not opened yet, or lost.
     session: Option<MySqlConnection>,
@@ -40,18 +40,18 @@ pub(crate) struct Connection {
     last_session_id: Option<SessionId>,
     /// The server that each new session must reach. `None`: any server.
     required_server: Option<Arc<ServerInstance>>,
-    /// Runs first in each transaction. See [`loopback`](crate::mysql::tables::loopback).
+    /// Runs first in each transaction. Two clusters that replicate to each other recognise their own transactions by it.
     update_mark_statement: Option<Arc<String>>,
     observer: Option<Arc<dyn StatementObserver>>,
     /// Must admit each new session. `None`: the sink keeps no checkpoint.
     writer: Option<Arc<Writer>>,
-    pub(crate) doubts: Doubts,
     /// The code and the text of the warning, if the last statement has stored a value changed.
     pub(super) changed_value: Option<(u32, String)>,
 }
 
 impl Connection {
-    pub(crate) fn new(destination: &MySqlDestination) -> Self {
+    /// Prepares a connection. The first statement opens it.
+    pub fn new(destination: &MySqlDestination) -> Self {
         Connection {
             destination: destination.clone(),
             session: None,
@@ -60,13 +60,12 @@ impl Connection {
             update_mark_statement: None,
             observer: None,
             writer: None,
-            doubts: Doubts::default(),
             changed_value: None,
         }
     }
 
     /// Creates a connection that writes rows.
-    pub(crate) fn for_rows(
+    pub fn for_rows(
         destination: &MySqlDestination,
         required_server: Arc<ServerInstance>,
         update_mark_statement: Option<String>,
@@ -78,15 +77,14 @@ impl Connection {
     }
 
     /// Pins the connection to the current server. Reconnecting fails from now on if commits may be lost.
-    pub(crate) async fn pin_server(&mut self, has_checkpoint: bool) -> Result<Arc<ServerInstance>, Error> {
-        let identify = async { ServerInstance::of(self.session().await?, has_checkpoint).await };
-        let server = Arc::new(identify.await.map_err(Error::cannot("identify the server"))?);
+    pub async fn pin_server(&mut self, has_checkpoint: bool) -> sqlx::Result<Arc<ServerInstance>> {
+        let server = Arc::new(ServerInstance::of(self.session().await?, has_checkpoint).await?);
         self.required_server = Some(Arc::clone(&server));
         Ok(server)
     }
 
     /// Makes this the connection of the only sink that may write. See [`Writer`].
-    pub(crate) async fn take_over(&mut self, table: &str, cluster: u64) -> sqlx::Result<Arc<Writer>> {
+    pub async fn take_over(&mut self, table: &str, cluster: u64) -> sqlx::Result<Arc<Writer>> {
         let mut backoff = Backoff::default();
         loop {
             let result = async { Writer::take_over(self.session().await?, table, cluster).await }.await;
@@ -98,29 +96,24 @@ impl Connection {
     }
 
     /// Makes this a connection of the sink that has `writer`.
-    pub(crate) fn of_writer(self, writer: Option<Arc<Writer>>) -> Self {
+    pub fn of_writer(self, writer: Option<Arc<Writer>>) -> Self {
         Connection { writer, ..self }
     }
 
-    /// Makes this a connection of the sink that has `doubts`.
-    pub(crate) fn with_doubts(self, doubts: Doubts) -> Self {
-        Connection { doubts, ..self }
-    }
-
     /// See [`MySqlDestination::ddl_time_zone`].
-    pub(crate) fn ddl_time_zone(&self) -> Option<&str> {
+    pub fn ddl_time_zone(&self) -> Option<&str> {
         self.destination.ddl_time_zone.as_deref()
     }
 
     /// Tells the observer that a change was skipped.
-    pub(crate) fn report_not_applied(&self, change: NotApplied) {
+    pub fn report_not_applied(&self, change: NotApplied) {
         if let Some(observer) = &self.observer {
             observer.change_skipped(change);
         }
     }
 
     /// Starts a transaction, and updates the loopback mark if there is one.
-    pub(crate) async fn begin(&mut self) -> sqlx::Result<()> {
+    pub async fn begin(&mut self) -> sqlx::Result<()> {
         self.execute_with_timeout(&Arc::new("START TRANSACTION".to_owned())).await?;
         if let Some(sql) = self.update_mark_statement.clone() {
             self.execute_observed(StatementKind::UpdateLoopbackMark, &sql).await?;
@@ -128,12 +121,13 @@ impl Connection {
         Ok(())
     }
 
-    pub(crate) async fn commit(&mut self) -> sqlx::Result<()> {
+    /// Commits the open transaction.
+    pub async fn commit(&mut self) -> sqlx::Result<()> {
         self.execute_observed(StatementKind::Commit, &Arc::new("COMMIT".to_owned())).await.map(drop)
     }
 
     /// Writes rows in their own transaction. Retries while the server is busy or down, so it may take effect twice.
-    pub(crate) async fn execute_rows(&mut self, sql: &Arc<String>) -> sqlx::Result<u64> {
+    pub async fn execute_rows(&mut self, sql: &Arc<String>) -> sqlx::Result<u64> {
         let mut backoff = Backoff::default();
         loop {
             let result = if self.update_mark_statement.is_some() {
@@ -160,12 +154,12 @@ impl Connection {
     }
 
     /// Runs a statement that writes rows, once and within the read timeout. Returns the number of matched rows.
-    pub(crate) async fn execute_in_transaction(&mut self, sql: &Arc<String>) -> sqlx::Result<u64> {
+    pub async fn execute_in_transaction(&mut self, sql: &Arc<String>) -> sqlx::Result<u64> {
         self.execute_row_statement(sql, TimeLimit::ReadTimeout).await
     }
 
     /// Like [`Connection::execute_in_transaction`], but without a time limit, for a search in a whole table.
-    pub(crate) async fn execute_search(&mut self, sql: &Arc<String>) -> sqlx::Result<u64> {
+    pub async fn execute_search(&mut self, sql: &Arc<String>) -> sqlx::Result<u64> {
         self.execute_row_statement(sql, TimeLimit::None).await
     }
 
@@ -180,7 +174,7 @@ impl Connection {
 
     /// Runs a DDL once, without a time limit. By default, the server may change values that do not fit a new column
     /// type, because TiDB has changed them, too.
-    pub(crate) async fn execute_ddl(&mut self, sql: &str) -> sqlx::Result<u64> {
+    pub async fn execute_ddl(&mut self, sql: &str) -> sqlx::Result<u64> {
         if let Some(for_invoker) = views::for_invoker(sql) {
             return self.create_view(sql, &for_invoker).await;
         }
@@ -205,11 +199,7 @@ impl Connection {
     }
 
     /// Runs a statement that writes rows: in the open transaction, or in its own one.
-    pub(crate) async fn execute_single_row(
-        &mut self,
-        sql: &Arc<String>,
-        in_transaction: bool,
-    ) -> sqlx::Result<u64> {
+    pub async fn execute_single_row(&mut self, sql: &Arc<String>, in_transaction: bool) -> sqlx::Result<u64> {
         if in_transaction { self.execute_in_transaction(sql).await } else { self.execute_rows(sql).await }
     }
 
@@ -253,7 +243,7 @@ impl Connection {
     }
 
     /// Runs a statement once, within the read timeout. Returns the number of matched rows.
-    pub(crate) async fn execute_once(&mut self, sql: &str) -> sqlx::Result<u64> {
+    pub async fn execute_once(&mut self, sql: &str) -> sqlx::Result<u64> {
         self.execute_with_timeout(&Arc::new(sql.to_owned())).await
     }
 
@@ -272,7 +262,7 @@ impl Connection {
     }
 
     /// Runs a query as [`Connection::execute_long`] runs a statement.
-    pub(crate) async fn fetch_long(&mut self, sql: &str) -> sqlx::Result<Vec<MySqlRow>> {
+    pub async fn fetch_long(&mut self, sql: &str) -> sqlx::Result<Vec<MySqlRow>> {
         let query = sqlx::raw_sql(AssertSqlSafe(sql.to_owned()));
         self.session().await?;
         let (Some(session), Some(session_id)) = (&mut self.session, &self.last_session_id) else {
@@ -283,7 +273,7 @@ impl Connection {
     }
 
     /// Runs a statement. Repeats it while the server is busy or unavailable, so it may take effect twice.
-    pub(crate) async fn execute(&mut self, sql: &str) -> sqlx::Result<u64> {
+    pub async fn execute(&mut self, sql: &str) -> sqlx::Result<u64> {
         let sql = Arc::new(sql.to_owned());
         let mut backoff = Backoff::default();
         loop {
@@ -308,7 +298,7 @@ impl Connection {
     }
 
     /// Runs a query. Repeats it while the server is busy or unavailable.
-    pub(crate) async fn fetch(&mut self, sql: &str) -> sqlx::Result<Vec<MySqlRow>> {
+    pub async fn fetch(&mut self, sql: &str) -> sqlx::Result<Vec<MySqlRow>> {
         let mut backoff = Backoff::default();
         loop {
             match self.fetch_once(sql).await {
@@ -320,7 +310,7 @@ impl Connection {
 
     /// Kills statements left over from an earlier run, because they could take effect after new ones. Identifies them
     /// by `run_comment`. An account needs no privilege to kill its own sessions.
-    pub(crate) async fn kill_old_statements(&mut self, run_comment: &str) -> sqlx::Result<()> {
+    pub async fn kill_old_statements(&mut self, run_comment: &str) -> sqlx::Result<()> {
         let sql = format!(
             "SELECT CAST(ID AS UNSIGNED) FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() AND LEFT(INFO, 200) LIKE '%{}%'",
             run_comment.replace('\\', "\\\\").replace('\'', "''")
@@ -336,7 +326,7 @@ impl Connection {
     }
 
     /// Opens the connection. An error names the server.
-    pub(crate) async fn open(&mut self) -> Result<(), Error> {
+    pub async fn open(&mut self) -> Result<(), Error> {
         match self.session().await {
             Ok(_) => Ok(()),
             Err(source) => Err(Error::Connect { destination: self.destination.to_string(), source }),
@@ -352,7 +342,8 @@ impl Connection {
         result
     }
 
-    pub(crate) async fn rollback(&mut self) {
+    /// Rolls the open transaction back. If that fails, drops the session, which has the same effect.
+    pub async fn rollback(&mut self) {
         if self.session.is_some() && self.execute_once("ROLLBACK").await.is_err() {
             self.session = None;
         }
@@ -365,12 +356,12 @@ impl Connection {
     }
 
     /// Sets the time zone in which the server converts TIMESTAMPs, until [`Connection::close_session`].
-    pub(crate) async fn set_time_zone(&mut self, zone: &Zone) -> sqlx::Result<u64> {
+    pub async fn set_time_zone(&mut self, zone: &Zone) -> sqlx::Result<u64> {
         self.execute_once(&format!("SET SESSION time_zone = {}", literal::text(zone.name()))).await
     }
 
     /// Adds SQL modes, until [`Connection::close_session`].
-    pub(crate) async fn add_sql_modes(&mut self, modes: &[&str]) -> sqlx::Result<u64> {
+    pub async fn add_sql_modes(&mut self, modes: &[&str]) -> sqlx::Result<u64> {
         self.execute_once(&format!(
             "SET SESSION sql_mode = CONCAT(@@SESSION.sql_mode, ',{}')",
             modes.join(",")
@@ -379,7 +370,7 @@ impl Connection {
     }
 
     /// Closes the session. The next statement opens one with the usual settings.
-    pub(crate) async fn close_session(&mut self) {
+    pub async fn close_session(&mut self) {
         self.last_session_id = None;
         if let Some(session) = self.session.take() {
             // An error does no harm, because no transaction is open.
@@ -387,7 +378,8 @@ impl Connection {
         }
     }
 
-    pub(crate) async fn close(self) {
+    /// Closes the connection.
+    pub async fn close(self) {
         if let Some(session) = self.session {
             // An error does no harm, because no transaction is open.
             let _ = session.close().await;
@@ -397,13 +389,13 @@ impl Connection {
 
 /// Retry policy with exponential backoff.
 #[derive(Debug, Default)]
-pub(crate) struct Backoff {
+pub struct Backoff {
     attempts: u32,
 }
 
 impl Backoff {
     /// Waits before the next attempt. Returns false if the error is permanent or the attempts are exhausted.
-    pub(crate) async fn wait_for_retry(&mut self, error: &sqlx::Error) -> bool {
+    pub async fn wait_for_retry(&mut self, error: &sqlx::Error) -> bool {
         self.attempts += 1;
         if classify(error) == ErrorClass::Permanent || self.attempts >= MAX_ATTEMPTS {
             return false;

@@ -5,14 +5,12 @@
 
 use std::sync::Arc;
 
-use binlog_types::{DoubtCause, server_message_without_values};
+use binlog_types::server_message_without_values;
 use sqlx::Row as _;
 
-use crate::ErrorLocation;
-use crate::error::shorten_sql;
+use crate::connection::{Connection, TimeLimit};
 use crate::error_class::{NO_DEFAULT_VALUE, REFUSED_VALUE};
-use crate::mysql::session::connection::{Connection, TimeLimit};
-use crate::sql::literal;
+use crate::{literal, shorten_sql};
 
 const DISABLE_STRICT_MODE: &str =
     "SET SESSION sql_mode = REPLACE(@@SESSION.sql_mode, 'STRICT_ALL_TABLES', '')";
@@ -67,26 +65,22 @@ impl Connection {
         Ok(())
     }
 
-    /// Puts a table in doubt if the last statement, which wrote its rows, has stored a value changed.
-    pub(crate) async fn doubt_changed_value(&mut self, location: &ErrorLocation) {
-        let Some((code, message)) = self.changed_value.take() else { return };
+    /// Returns the server's warning if the last statement, which wrote rows of this table, has stored a value changed.
+    pub async fn take_changed_value(&mut self, schema: &str, table: &str) -> Option<String> {
+        let (code, message) = self.changed_value.take()?;
         // The server also warns of the empty value of an ENUM, which it stores as the source has.
         if code == DATA_TRUNCATED
             && let Some(column) = message.split('\'').nth(1)
         {
-            let [schema, table, column] = [&*location.schema, &location.table, column].map(literal::text);
+            let [schema, table, column] = [schema, table, column].map(literal::text);
             let sql = format!(
                 "SELECT 1 FROM information_schema.columns WHERE table_schema = {schema} AND table_name = {table} AND \
                  column_name = {column} AND data_type = 'enum'"
             );
             if Box::pin(self.fetch_once(&sql)).await.is_ok_and(|rows| !rows.is_empty()) {
-                return;
+                return None;
             }
         }
-        let reason = format!(
-            "the destination cannot store a value unchanged: {}",
-            server_message_without_values(&message)
-        );
-        self.doubts.add_at(location, DoubtCause::Value, reason);
+        Some(server_message_without_values(&message).to_string())
     }
 }

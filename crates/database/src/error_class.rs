@@ -2,7 +2,7 @@
 
 /// How to continue after a failed statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ErrorClass {
+pub enum ErrorClass {
     /// The statement had no effect (deadlock, lock wait, write conflict, full disk). Retry it on the same connection.
     Retry,
     /// The server does not accept writes now: it has become a replica, or is joining its cluster. The statement had
@@ -15,7 +15,7 @@ pub(crate) enum ErrorClass {
 }
 
 /// Returns the database's error code. `None`: not a database error.
-pub(crate) fn server_code(error: &sqlx::Error) -> Option<u32> {
+pub fn server_code(error: &sqlx::Error) -> Option<u32> {
     let sqlx::Error::Database(error) = error else { return None };
     if let Some(error) = error.try_downcast_ref::<sqlx::mysql::MySqlDatabaseError>() {
         return Some(error.number().into());
@@ -24,7 +24,7 @@ pub(crate) fn server_code(error: &sqlx::Error) -> Option<u32> {
 }
 
 /// Decides how to continue after an error.
-pub(crate) fn classify(error: &sqlx::Error) -> ErrorClass {
+pub fn classify(error: &sqlx::Error) -> ErrorClass {
     match error {
         sqlx::Error::Io(_)
         | sqlx::Error::Tls(_)
@@ -99,6 +99,14 @@ fn is_about_full_disk(message: &str) -> bool {
         .iter()
         .any(|text| message.contains(text))
 }
+
+/// Error codes: the statement creates something that exists, or drops something that does not.
+pub const ALREADY_DONE: [u32; 9] = [1007, 1008, 1050, 1051, 1060, 1061, 1068, 1091, 1831];
+/// Error codes: the statement changes something that does not exist. If the statement may have run before, the sink
+/// treats it as already done.
+pub const MISSING_OBJECT: [u32; 4] = [1049, 1054, 1146, 1176];
+/// Error code: the statement adds a primary key to a table that has one.
+pub const MULTIPLE_PRIMARY_KEYS: u32 = 1068;
 
 /// `Field … doesn't have a default value`: the statement has no value for a column that only the destination has.
 pub(crate) const NO_DEFAULT_VALUE: u32 = 1364;

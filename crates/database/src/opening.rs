@@ -5,9 +5,8 @@ use std::time::Duration;
 use sqlx::mysql::{MySqlConnectOptions, MySqlConnection, MySqlSslMode};
 use sqlx::{AssertSqlSafe, ConnectOptions, Connection as _, Row as _};
 
-use crate::MySqlDestination;
 use crate::error_class::server_code;
-use crate::sql::literal;
+use crate::{MySqlDestination, literal};
 
 /// Time limit for opening a session, and for asking the server about another session or ending it.
 pub(super) const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
@@ -16,7 +15,7 @@ pub(super) const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
 ///
 /// - `NO_AUTO_VALUE_ON_ZERO`: an explicit 0 in an AUTO_INCREMENT column stays 0.
 /// - `ALLOW_INVALID_DATES`: dates like 2020-02-31 are stored as they are.
-/// - `STRICT_ALL_TABLES`: the server refuses values that it cannot store (see [`super::changed_values`]).
+/// - `STRICT_ALL_TABLES`: the server refuses values that it cannot store (see [`crate::changed_values`]).
 ///
 /// This also removes the mode `IGNORE_SPACE`, which sqlx sets. That mode makes function names such as `count` reserved
 /// words.
@@ -62,8 +61,9 @@ const OPTIONAL_SETTINGS: [&str; 16] = [
 const ROUND_TIMES_SETTING: &str =
     "SET SESSION sql_mode = CONCAT(@@SESSION.sql_mode, '' /*M!100401 , ',TIME_ROUND_FRACTIONAL' */)";
 
+/// Identifies a session, so that a later one can end it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct SessionId {
+pub struct SessionId {
     id: u64,
     /// Name of the server, because several servers may share one address.
     server: String,
@@ -160,7 +160,7 @@ pub(crate) fn timeout_error(text: String) -> sqlx::Error {
 }
 
 /// Opens a session. Ends the previous one, because it may still be running a statement.
-pub(crate) async fn open(
+pub async fn open(
     destination: &MySqlDestination,
     previous_session: Option<&SessionId>,
 ) -> sqlx::Result<(MySqlConnection, SessionId)> {

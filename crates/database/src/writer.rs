@@ -13,14 +13,12 @@
 use sqlx::mysql::{MySqlConnection, MySqlRow};
 use sqlx::{AssertSqlSafe, Row as _};
 
-use crate::ddl::dialect::{DbKind, VERSION};
 use crate::error_class::has_no_named_locks;
-use crate::mysql::session::opening;
-use crate::sql::literal;
+use crate::{DbKind, VERSION, literal, opening};
 
 /// One sink's right to write.
 #[derive(Debug)]
-pub(crate) struct Writer {
+pub struct Writer {
     /// Quoted name of the table with the id.
     table: String,
     cluster: u64,
@@ -40,11 +38,7 @@ struct TakenOver(String);
 
 impl Writer {
     /// Takes over from all earlier sinks that have used `table` for `cluster`.
-    pub(crate) async fn take_over(
-        session: &mut MySqlConnection,
-        table: &str,
-        cluster: u64,
-    ) -> sqlx::Result<Self> {
+    pub async fn take_over(session: &mut MySqlConnection, table: &str, cluster: u64) -> sqlx::Result<Self> {
         let row = sqlx::raw_sql(AssertSqlSafe(format!("SELECT UUID(), {VERSION}")))
             .fetch_one(&mut *session)
             .await?;

@@ -3,8 +3,8 @@
 use binlog_catalog::sql::{Token, tokens};
 use sqlx::Row as _;
 
+use crate::connection::Connection;
 use crate::error_class::server_code;
-use crate::mysql::session::connection::Connection;
 
 /// Error code: the account may not name another definer.
 const NO_PRIVILEGE: u32 = 1227;

@@ -3,27 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_catalog::{Ddl, Row, Table, TableRef};
+use binlog_catalog::Table;
 use sqlx::mysql::MySqlRow;
 use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection, SqliteRow};
 use sqlx::{AssertSqlSafe, ConnectOptions, Connection as _, Row as _};
 
-use crate::ddl::dialect::{DbKind, Dialect, VERSION};
-use crate::ddl::plan;
-use crate::ddl::recycle_bin::BinContents;
-use crate::dml::statement;
-use crate::error::shorten_sql;
-use crate::error_class::{ErrorClass, classify, has_no_named_locks, server_code};
-use crate::mysql::session::connection::{Backoff, Connection, TimeLimit};
-use crate::mysql::session::describe;
-use crate::mysql::work::ddl::{ALREADY_DONE, MISSING_OBJECT, MULTIPLE_PRIMARY_KEYS};
-use crate::sql::layout::Layout;
-use crate::sql::literal;
-use crate::sql::names::{backtick, mysql_table, sqlite_table, sqlite_table_name};
-use crate::sql::pattern::{self, RowPattern};
-use crate::sqlite::{rows, statements};
-use crate::warn_once::WarnOnce;
-use crate::{Destination, Error};
+use crate::connection::{Backoff, Connection, TimeLimit};
+use crate::error::Error;
+use crate::error_class::{
+    ALREADY_DONE, ErrorClass, MISSING_OBJECT, MULTIPLE_PRIMARY_KEYS, classify, server_code,
+};
+use crate::names::{backtick, mysql_table, sqlite_table, sqlite_table_name};
+use crate::{DbKind, Destination, VERSION, describe, literal};
 
 /// Error codes for a syntax error, an unknown statement or an unknown option.
 const UNSUPPORTED_STATEMENT: [u32; 4] = [1064, 1235, 1289, 1478];
@@ -34,7 +25,7 @@ const UNSUPPORTED_STATEMENT: [u32; 4] = [1064, 1235, 1289, 1478];
 pub struct Session {
     backend: Backend,
     kind: DbKind,
-    warnings: WarnOnce,
+    pub(crate) has_warned_of_locks: bool,
 }
 
 #[derive(Debug)]
@@ -72,7 +63,7 @@ impl Session {
                 let mut connection = Connection::new(server);
                 connection.open().await?;
                 let backend = Backend::MySql(Box::new(connection));
-                let mut session = Session { backend, kind: DbKind::MySql, warnings: WarnOnce::default() };
+                let mut session = Session { backend, kind: DbKind::MySql, has_warned_of_locks: false };
                 let version = session.fetch_texts(&format!("SELECT {VERSION}")).await?;
                 let version = version.first().and_then(|r| r.first().cloned().flatten()).unwrap_or_default();
                 session.kind = DbKind::of_version(&version);
@@ -87,19 +78,32 @@ impl Session {
                 let connect_error =
                     |source| Error::Connect { destination: path.display().to_string(), source };
                 let backend = Backend::Sqlite(Box::new(settings.connect().await.map_err(connect_error)?));
-                Ok(Session { backend, kind: DbKind::Sqlite, warnings: WarnOnce::default() })
+                Ok(Session { backend, kind: DbKind::Sqlite, has_warned_of_locks: false })
             }
         }
     }
 
     /// Like [`Session::open`], but waits while the server is unavailable.
-    pub(crate) async fn open_with_retry(destination: &Destination) -> Result<Self, Error> {
+    pub async fn open_with_retry(destination: &Destination) -> Result<Self, Error> {
         let mut backoff = Backoff::default();
         loop {
             match Session::open(destination).await {
                 Err(Error::Connect { source, .. }) if backoff.wait_for_retry(&source).await => {}
                 opened => return opened,
             }
+        }
+    }
+
+    /// The database system.
+    pub fn kind(&self) -> DbKind {
+        self.kind
+    }
+
+    /// The connection to a SQLite file, for statements with bound values. `None` for a server.
+    pub fn sqlite_connection(&mut self) -> Option<&mut SqliteConnection> {
+        match &mut self.backend {
+            Backend::Sqlite(connection) => Some(connection),
+            Backend::MySql(_) => None,
         }
     }
 
@@ -141,27 +145,15 @@ impl Session {
                 query.execute(&mut **connection).await.map(|d| d.rows_affected())
             }
         };
-        changed_rows.map_err(with_statement(sql))
+        changed_rows.map_err(Error::in_statement(sql))
     }
 
     /// Like [`Session::execute`], but retries while the server is busy or unavailable. So it may take effect twice.
     pub async fn execute_with_retry(&mut self, sql: &str) -> Result<u64, Error> {
         match &mut self.backend {
-            Backend::MySql(connection) => connection.execute(sql).await.map_err(with_statement(sql)),
+            Backend::MySql(connection) => connection.execute(sql).await.map_err(Error::in_statement(sql)),
             Backend::Sqlite(_) => self.execute(sql).await,
         }
-    }
-
-    /// Changes the tables of a SQLite file as `ddl` says, in one transaction. The position in the stream stays. Does
-    /// nothing for a server.
-    pub(crate) async fn alter_file(&mut self, ddl: &Ddl) -> Result<(), Error> {
-        let Backend::Sqlite(connection) = &mut self.backend else { return Ok(()) };
-        let planned =
-            plan(&Dialect::sqlite(), ddl, &BinContents::default(), false, &mut WarnOnce::default())?;
-        let begin = "BEGIN IMMEDIATE";
-        let mut transaction = connection.begin_with(begin).await.map_err(with_statement(begin))?;
-        statements::run(&mut transaction, planned).await?;
-        transaction.commit().await.map_err(with_statement("COMMIT"))
     }
 
     /// Runs a query. Returns its rows, with all values as text. `None` is NULL.
@@ -181,7 +173,7 @@ impl Session {
                 })
             }
         };
-        rows.map_err(with_statement(sql))
+        rows.map_err(Error::in_statement(sql))
     }
 
     /// Runs a query whose result is one number.
@@ -192,29 +184,7 @@ impl Session {
         let rows = self.fetch_texts(sql).await?;
         let text = rows.first().and_then(|row| row.first().cloned().flatten());
         let number = text.and_then(|text| text.parse().ok());
-        number.ok_or_else(|| with_statement(sql)(sqlx::Error::RowNotFound))
-    }
-
-    /// Takes the server's lock of this name, or keeps it. Returns false if another connection keeps it for
-    /// `wait_seconds`. The lock ends with the connection, which the server closes after `idle_seconds` without a
-    /// statement. If the server has no such locks, warns once and returns true. Not for SQLite.
-    ///
-    /// # Errors
-    /// If the server does not say who has the lock.
-    pub async fn lock(&mut self, name: &str, wait_seconds: u32, idle_seconds: u32) -> Result<bool, Error> {
-        if let Err(error) = self.execute(&format!("SET SESSION wait_timeout = {idle_seconds}")).await {
-            tracing::debug!(%error, "the server does not accept another wait_timeout");
-        }
-        let sql = format!("SELECT GET_LOCK({}, {wait_seconds})", literal::text(name));
-        match self.fetch_number(&sql).await {
-            Err(Error::SessionStatement { source, .. }) if has_no_named_locks(&source) => {
-                self.warnings.report(format!(
-                    "the server has no named locks ({source}). Make sure that no second process does the same work there"
-                ));
-                Ok(true)
-            }
-            answer => Ok(answer? != 0),
-        }
+        number.ok_or_else(|| Error::in_statement(sql)(sqlx::Error::RowNotFound))
     }
 
     /// Runs a DDL. Unqualified names belong to `database`. `unsure`: the DDL may have run before.
@@ -259,7 +229,7 @@ impl Session {
             }
             unsure |= classify(&error) == ErrorClass::ConnectionLost;
             if !backoff.wait_for_retry(&error).await {
-                return Err(with_statement(sql)(error));
+                return Err(Error::in_statement(sql)(error));
             }
         }
     }
@@ -296,75 +266,6 @@ impl Session {
         Ok(self.fetch_number(&sql).await? > 0)
     }
 
-    /// Counts the rows of `table` that equal one of `rows`, byte for byte. Skips columns without a value in `rows`.
-    pub async fn count_equal(&mut self, table: &TableRef, rows: &[&Row]) -> Result<u64, Error> {
-        let patterns: Vec<RowPattern<'_>> = rows.iter().map(|row| RowPattern::from(*row)).collect();
-        self.count_matching(table, &patterns).await
-    }
-
-    /// Counts the rows of `table` that match at least one of `patterns`.
-    pub async fn count_matching(
-        &mut self,
-        table: &TableRef,
-        patterns: &[RowPattern<'_>],
-    ) -> Result<u64, Error> {
-        let layout = Layout::new(table).with_kind(self.kind);
-        if let Backend::Sqlite(connection) = &mut self.backend {
-            return rows::count_matching(connection, &layout, patterns).await;
-        }
-        self.fetch_number(&pattern::count_any_query(&layout, patterns)).await
-    }
-
-    /// Counts the matching rows of `table` for each pattern. On a server, a single scan counts all patterns, so a row
-    /// counts only toward the first pattern that it matches.
-    pub async fn count_copies(
-        &mut self,
-        table: &TableRef,
-        patterns: &[RowPattern<'_>],
-    ) -> Result<Vec<u64>, Error> {
-        let layout = Layout::new(table).with_kind(self.kind);
-        if let Backend::Sqlite(connection) = &mut self.backend {
-            let mut copies = vec![0; patterns.len()];
-            for (copies, pattern) in copies.iter_mut().zip(patterns) {
-                *copies = rows::count_matching(connection, &layout, std::slice::from_ref(pattern)).await?;
-            }
-            return Ok(copies);
-        }
-        let rows = self.fetch_texts(&pattern::count_copies_query(&layout, patterns)).await?;
-        Ok(pattern::copy_counts(patterns.len(), rows))
-    }
-
-    /// For each row in `rows_to_find`, counts the other rows of `table` with the same values in the columns at
-    /// `offsets`. The server compares the values as a unique index would. A table row counts only toward its first
-    /// match in `rows_to_find`. Not for SQLite.
-    pub async fn count_by_columns(
-        &mut self,
-        table: &TableRef,
-        offsets: &[usize],
-        rows_to_find: &[&Row],
-    ) -> Result<Vec<u64>, Error> {
-        let layout = Layout::new(table).with_kind(self.kind);
-        let condition = |row: &&Row| {
-            let same_values = statement::columns_condition(&layout, offsets, row);
-            match layout.key_offsets {
-                Some(_) => format!("{same_values} AND NOT ({})", statement::key_condition(&layout, row)),
-                None => same_values,
-            }
-        };
-        let conditions: Vec<String> = rows_to_find.iter().map(condition).collect();
-        let table = statement::quoted_table(&layout);
-        let sql =
-            pattern::count_query(&table, conditions.iter().map(String::as_str), &conditions.join(" OR "));
-        let rows = self.fetch_texts(&sql).await?;
-        Ok(pattern::copy_counts(rows_to_find.len(), rows))
-    }
-
-    /// Counts the rows of `table` that have the same key as one of `rows`, byte for byte.
-    pub async fn count_by_key(&mut self, table: &TableRef, rows: &[&Row]) -> Result<u64, Error> {
-        let keys = pattern::only_keys(&table.table, rows);
-        self.count_equal(table, &keys.iter().collect::<Vec<_>>()).await
-    }
-
     /// Abandons any statement still running on this connection, along with its transaction. The next statement opens a
     /// new connection, and first kills the old one on the server. Does nothing for SQLite.
     pub fn abandon_statement(&mut self) {
@@ -381,9 +282,4 @@ impl Session {
             Backend::Sqlite(connection) => drop(connection.close().await),
         }
     }
-}
-
-/// Returns a closure that adds the statement to an error.
-pub(crate) fn with_statement(sql: &str) -> impl Fn(sqlx::Error) -> Error {
-    move |source| Error::SessionStatement { statement: shorten_sql(sql), source }
 }

@@ -8,7 +8,7 @@ use std::fmt::Write;
 use binlog_catalog::{Column, Value};
 
 /// Appends `value` as a MySQL literal. ENUM and SET values are written as numbers.
-pub(crate) fn push_literal(out: &mut String, value: &Value, column: &Column) {
+pub fn push_literal(out: &mut String, value: &Value, column: &Column) {
     match value {
         Value::Null => out.push_str("NULL"),
         Value::Int(v) | Value::Year(v) => push_display(out, v),
@@ -34,7 +34,7 @@ pub(crate) fn push_literal(out: &mut String, value: &Value, column: &Column) {
 
 /// Decodes a text that is not UTF-8. In a latin1 column, the bytes are latin1, because TiDB stores the text of latin1
 /// clients unchanged. In other columns, U+FFFD replaces the invalid bytes.
-pub(crate) fn decode_text(bytes: &[u8], column: &Column) -> String {
+pub fn decode_text(bytes: &[u8], column: &Column) -> String {
     if !is_latin1(column) {
         return String::from_utf8_lossy(bytes).into_owned();
     }
@@ -46,13 +46,13 @@ pub(crate) fn decode_text(bytes: &[u8], column: &Column) -> String {
 }
 
 /// Whether the column's character set is latin1. All bytes are valid text there.
-pub(crate) fn is_latin1(column: &Column) -> bool {
+pub fn is_latin1(column: &Column) -> bool {
     column.ty.charset.eq_ignore_ascii_case("latin1")
 }
 
 /// Returns `text` with `?` for each character that the column's character set does not have. MySQL and MariaDB store
 /// it like this, while TiDB stores all characters. `None`: the character set has all of them.
-pub(crate) fn lossy_text(text: &str, column: &Column) -> Option<String> {
+pub fn lossy_text(text: &str, column: &Column) -> Option<String> {
     let can_store: fn(char) -> bool = match column.ty.charset.to_ascii_lowercase().as_str() {
         "utf8" | "utf8mb3" => |c| c.len_utf8() < 4,
         "latin1" => |c| u32::from(c) < 0x100 || WINDOWS_1252.contains(&c),
@@ -70,7 +70,7 @@ const WINDOWS_1252: [char; 32] = [
 ];
 
 /// Appends `text` as a MySQL literal on one line.
-pub(crate) fn push_text(out: &mut String, text: &str) {
+pub fn push_text(out: &mut String, text: &str) {
     out.reserve(text.len() + 2);
     out.push('\'');
     let mut copied = 0;
@@ -93,7 +93,7 @@ pub(crate) fn push_text(out: &mut String, text: &str) {
     out.push('\'');
 }
 
-/// Returns `text` as a MySQL literal, for sessions with the settings of [`SESSION_SQL`](crate::SESSION_SQL).
+/// Returns `text` as a MySQL literal, for sessions with the settings of a [`Session`](crate::Session).
 pub fn text(text: &str) -> String {
     let mut out = String::new();
     push_text(&mut out, text);
@@ -101,12 +101,12 @@ pub fn text(text: &str) -> String {
 }
 
 /// Returns `text` as a SQLite literal. SQLite only escapes quotes, by doubling them.
-pub(crate) fn sqlite_text(text: &str) -> String {
+pub fn sqlite_text(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
 }
 
 /// Appends bytes as a hexadecimal MySQL literal.
-pub(crate) fn push_hex(out: &mut String, bytes: &[u8]) {
+pub fn push_hex(out: &mut String, bytes: &[u8]) {
     if bytes.is_empty() {
         out.push_str("''");
         return;
@@ -116,14 +116,14 @@ pub(crate) fn push_hex(out: &mut String, bytes: &[u8]) {
 }
 
 /// Returns bytes as a hexadecimal MySQL literal.
-pub(crate) fn hex(bytes: &[u8]) -> String {
+pub fn hex(bytes: &[u8]) -> String {
     let mut out = String::new();
     push_hex(&mut out, bytes);
     out
 }
 
 /// Appends two hexadecimal digits for each byte.
-pub(crate) fn push_hex_digits(out: &mut String, bytes: &[u8]) {
+pub fn push_hex_digits(out: &mut String, bytes: &[u8]) {
     const DIGITS: &[u8; 16] = b"0123456789ABCDEF";
     out.reserve(bytes.len() * 2);
     for byte in bytes {

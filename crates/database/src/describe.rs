@@ -6,8 +6,7 @@ use binlog_catalog::ddl::unquoted_text;
 use binlog_catalog::sql::{TokenKind, tokens};
 use binlog_catalog::{Column, ColumnType, Index, IndexColumn, Table, flag, tp};
 
-use crate::ddl::hidden_key;
-use crate::sql::literal;
+use crate::literal;
 
 /// The columns that [`columns_query`] selects. [`column`] reads them in this order.
 const COLUMNS: &str =
@@ -16,14 +15,24 @@ const COLUMNS: &str =
 /// Rows of a query's result, with all values as text. `None` is NULL.
 type TextRows = Vec<Vec<Option<String>>>;
 
-pub(crate) fn columns_query(schema: &str, name: &str) -> String {
+/// The invisible primary key that MySQL or the sink adds to a table without one.
+pub const HIDDEN_KEY: &str = "my_row_id";
+
+/// Whether a column of the destination is the hidden key.
+pub fn is_hidden_key(name: &str, extra: &str) -> bool {
+    name.eq_ignore_ascii_case(HIDDEN_KEY) && extra.to_ascii_uppercase().contains("INVISIBLE")
+}
+
+/// The query for the columns of a table.
+pub fn columns_query(schema: &str, name: &str) -> String {
     format!(
         "SELECT {COLUMNS} FROM information_schema.columns WHERE {} ORDER BY ordinal_position",
         condition(schema, name)
     )
 }
 
-pub(crate) fn indexes_query(schema: &str, name: &str) -> String {
+/// The query for the indexes of a table.
+pub fn indexes_query(schema: &str, name: &str) -> String {
     format!(
         "SELECT index_name, non_unique, column_name, sub_part FROM information_schema.statistics WHERE {} \
          ORDER BY index_name, seq_in_index",
@@ -37,11 +46,11 @@ fn condition(schema: &str, name: &str) -> String {
 
 /// Builds a table definition from the results of `columns_query` and `indexes_query`. `None`: the server has no such
 /// table.
-pub(crate) fn table_definition(name: &str, columns: TextRows, indexes: TextRows) -> Option<Table> {
+pub fn table_definition(name: &str, columns: TextRows, indexes: TextRows) -> Option<Table> {
     let columns: Vec<Column> = columns
         .into_iter()
         .map(|row| row.into_iter().map(Option::unwrap_or_default).collect::<Vec<String>>())
-        .filter(|row| !matches!(row.as_slice(), [name, _, _, _, extra, ..] if hidden_key::is_hidden_key(name, extra)))
+        .filter(|row| !matches!(row.as_slice(), [name, _, _, _, extra, ..] if is_hidden_key(name, extra)))
         .enumerate()
         .map(|(offset, row)| column(offset, row))
         .collect();
@@ -127,7 +136,7 @@ fn column(offset: usize, row: Vec<String>) -> Column {
 }
 
 /// Returns the numbers and the names in the parentheses of a type, such as `decimal(10,2)` or `enum('a','it''s')`.
-pub(crate) fn type_arguments(column_type: &str) -> (Vec<i64>, Vec<String>) {
+pub fn type_arguments(column_type: &str) -> (Vec<i64>, Vec<String>) {
     let (mut numbers, mut names) = (Vec::new(), Vec::new());
     for token in tokens(column_type).skip_while(|token| !token.is_symbol('(')) {
         match token.kind {
@@ -140,7 +149,7 @@ pub(crate) fn type_arguments(column_type: &str) -> (Vec<i64>, Vec<String>) {
 }
 
 /// Returns the type code that TiDB and the MySQL protocol use for a type name.
-pub(crate) fn type_code(name: &str) -> u8 {
+pub fn type_code(name: &str) -> u8 {
     let codes: HashMap<&str, u8> = HashMap::from([
         ("tinyint", tp::TINY),
         ("smallint", tp::SHORT),

@@ -1,0 +1,81 @@
+//! Names a database, and says how to log in.
+
+use std::fmt;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use binlog_types::TlsConfig;
+
+/// A MySQL, MariaDB or TiDB server.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct MySqlDestination {
+    /// Name or address.
+    pub host: String,
+    /// TCP port.
+    pub port: u16,
+    /// Account.
+    pub user: String,
+    /// Password of the account. Empty: none. Never logged.
+    pub password: String,
+    /// Path of a unix socket, in place of host and port.
+    pub socket: Option<String>,
+    /// TLS settings. The CA verifies the server's certificate. Without a CA, the sink uses unverified TLS if the server
+    /// offers it.
+    pub tls: TlsConfig,
+    /// SQL modes to set besides those that the sink always sets.
+    pub extra_sql_modes: Vec<String>,
+    /// Names and values of session variables to set. If the server refuses one, the connection fails.
+    pub session_variables: Vec<(String, String)>,
+    /// Time zone for time literals in DDL text, used if the binlog does not specify one. Only used for TiDB, which gets
+    /// the original text. `None`: the server's time zone.
+    pub ddl_time_zone: Option<String>,
+    /// Time limit for a statement, except for DDL and searches in keyless tables: these may run as long as the server
+    /// says that it is working on them.
+    pub read_timeout: Option<Duration>,
+}
+
+impl MySqlDestination {
+    /// Whether the user asked for strict mode. The server then refuses values that it cannot store unchanged.
+    pub(crate) fn is_strict(&self) -> bool {
+        self.extra_sql_modes.iter().any(|mode| {
+            let mode = mode.trim().to_ascii_uppercase();
+            mode.starts_with("STRICT_") || mode == "TRADITIONAL"
+        })
+    }
+}
+
+impl fmt::Debug for MySqlDestination {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+impl fmt::Display for MySqlDestination {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.socket {
+            Some(path) => write!(f, "{}@{path}", self.user),
+            // An IPv6 address.
+            None if self.host.contains(':') => write!(f, "{}@[{}]:{}", self.user, self.host, self.port),
+            None => write!(f, "{}@{}:{}", self.user, self.host, self.port),
+        }
+    }
+}
+
+/// The database to write to.
+#[allow(clippy::large_enum_variant, reason = "a process has one")]
+#[derive(Clone, Debug)]
+pub enum Destination {
+    /// A server. The sink asks it whether it is MySQL, MariaDB or TiDB.
+    MySql(MySqlDestination),
+    /// A SQLite file. Created if it does not exist.
+    Sqlite(PathBuf),
+}
+
+impl fmt::Display for Destination {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Destination::MySql(server) => server.fmt(f),
+            Destination::Sqlite(path) => path.display().fmt(f),
+        }
+    }
+}

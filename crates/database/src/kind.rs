@@ -1,0 +1,39 @@
+//! Tells the database systems apart.
+
+/// An expression for the server's version. TiDB's `server-version` can replace its own text, so a comment that only TiDB
+/// runs adds its name. See <https://docs.pingcap.com/tidb/stable/comment-syntax/#tidb-specific-comment-syntax>.
+pub const VERSION: &str = "CONCAT(VERSION() /*T! , ' TiDB' */)";
+
+/// The database system of the destination.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DbKind {
+    /// MySQL.
+    MySql,
+    /// MariaDB.
+    MariaDb,
+    /// TiDB.
+    TiDb,
+    /// A SQLite file.
+    Sqlite,
+}
+
+impl DbKind {
+    /// Recognises the system by the result of [`VERSION`].
+    pub fn of_version(version: &str) -> Self {
+        match version {
+            _ if version.contains("TiDB") => DbKind::TiDb,
+            _ if version.contains("MariaDB") => DbKind::MariaDb,
+            _ => DbKind::MySql,
+        }
+    }
+
+    /// Whether the system has CREATE SEQUENCE.
+    pub fn has_sequences(self) -> bool {
+        matches!(self, DbKind::TiDb | DbKind::MariaDb)
+    }
+
+    /// Whether JSON is a native type, rather than being stored as TEXT.
+    pub fn has_json_type(self) -> bool {
+        matches!(self, DbKind::MySql | DbKind::TiDb)
+    }
+}

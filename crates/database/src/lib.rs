@@ -1,0 +1,35 @@
+//! Talks to MySQL, MariaDB, TiDB and SQLite. It knows neither binlogs nor events.
+//!
+//! This crate is internal: its items may change in any release.
+//!
+//! - [`Session`] runs queries and single statements in a [`Destination`], and takes locks there. Start here.
+//! - [`OwnTable`] is a table in which a program keeps its progress.
+//! - [`connection`] is the lower level for servers. It reconnects and retries, and notices lost commits.
+//! - [`names`] and [`literal`] quote. No other code may put a name or a text into a statement.
+//! - [`error_class`] says what the error codes of a server mean for a retry.
+
+mod changed_values;
+pub mod connection;
+pub mod describe;
+mod destination;
+mod error;
+pub mod error_class;
+mod kind;
+pub mod literal;
+mod lock;
+pub mod names;
+pub mod opening;
+mod own_table;
+pub mod server_identity;
+mod session;
+mod statement_observer;
+mod views;
+pub mod writer;
+
+pub use destination::{Destination, MySqlDestination};
+pub use error::{Error, shorten_sql};
+pub use kind::{DbKind, VERSION};
+pub use lock::{MAX_IDLE_SECONDS, lock_file};
+pub use own_table::OwnTable;
+pub use session::{Session, StatementOutcome};
+pub use statement_observer::{NotApplied, StatementKind, StatementObserver};

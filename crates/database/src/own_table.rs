@@ -1,0 +1,112 @@
+//! The tables in which our programs keep their progress in a destination.
+//!
+//! Released versions have created these tables, so their names and columns must stay.
+
+use crate::error::Error;
+use crate::literal;
+use crate::names::backtick;
+use crate::session::Session;
+
+/// A table of our own. Each function retries while the server is unavailable, so none may depend on running once.
+///
+/// ```no_run
+/// # use binlog_database::{OwnTable, Session};
+/// # async fn example(session: &mut Session) -> Result<(), binlog_database::Error> {
+/// const NOTES: OwnTable = OwnTable::new("tidb_binlog", "notes", "id INT PRIMARY KEY, note TEXT");
+///
+/// NOTES.create(session).await?;
+/// NOTES.replace(session, &format!("1, {}", session.text_literal("it's done"))).await?;
+/// let rows = NOTES.select(session, "note", "WHERE id = 1").await?;
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Clone, Copy, Debug)]
+pub struct OwnTable<'a> {
+    /// The database.
+    pub schema: &'a str,
+    /// The name, without quotes.
+    pub name: &'a str,
+    columns: &'a str,
+    options: &'a str,
+}
+
+impl<'a> OwnTable<'a> {
+    /// Describes a table. `columns` is the text between the brackets of its CREATE TABLE.
+    pub const fn new(schema: &'a str, name: &'a str, columns: &'a str) -> Self {
+        // Rows contain names of tables, which may have any characters.
+        OwnTable { schema, name, columns, options: "CHARACTER SET utf8mb4" }
+    }
+
+    /// Replaces the options of its CREATE TABLE. SQLite gets none.
+    #[must_use]
+    pub const fn with_options(self, options: &'a str) -> Self {
+        OwnTable { options, ..self }
+    }
+
+    /// The name for a statement.
+    pub fn quoted(&self, session: &Session) -> String {
+        session.quoted_table_name(self.schema, self.name)
+    }
+
+    /// Whether the destination has the table.
+    pub async fn exists(&self, session: &mut Session) -> Result<bool, Error> {
+        session.has_table(self.schema, self.name).await
+    }
+
+    /// Creates the table and its database, as far as they are missing.
+    pub async fn create(&self, session: &mut Session) -> Result<(), Error> {
+        // Ask first: the account may lack the CREATE privilege, which even `IF NOT EXISTS` needs.
+        if self.exists(session).await? {
+            return Ok(());
+        }
+        let mut sql = format!("CREATE TABLE IF NOT EXISTS {} ({})", self.quoted(session), self.columns);
+        if !session.is_sqlite() {
+            let schema = literal::text(self.schema);
+            let count =
+                format!("SELECT COUNT(*) FROM information_schema.schemata WHERE schema_name = {schema}");
+            if session.fetch_number(&count).await? == 0 {
+                let create =
+                    format!("CREATE DATABASE IF NOT EXISTS {} CHARACTER SET utf8mb4", backtick(self.schema));
+                session.execute_with_retry(&create).await?;
+            }
+            sql = format!("{sql} {}", self.options);
+        }
+        session.execute_with_retry(&sql).await.map(drop)
+    }
+
+    /// Reads `columns` as texts. `clauses` follow the name of the table. A missing table has no rows.
+    pub async fn select(
+        &self,
+        session: &mut Session,
+        columns: &str,
+        clauses: &str,
+    ) -> Result<Vec<Vec<Option<String>>>, Error> {
+        if !self.exists(session).await? {
+            return Ok(Vec::new());
+        }
+        session.fetch_texts(&format!("SELECT {columns} FROM {} {clauses}", self.quoted(session))).await
+    }
+
+    /// Like [`OwnTable::select`], for one column. Leaves out NULL.
+    pub async fn select_column(
+        &self,
+        session: &mut Session,
+        column: &str,
+        clauses: &str,
+    ) -> Result<Vec<String>, Error> {
+        Ok(self.select(session, column, clauses).await?.into_iter().flatten().flatten().collect())
+    }
+
+    /// Writes one row in place of the one with its key. `values` are literals, separated by commas.
+    pub async fn replace(&self, session: &mut Session, values: &str) -> Result<(), Error> {
+        session
+            .execute_with_retry(&format!("REPLACE INTO {} VALUES ({values})", self.quoted(session)))
+            .await
+            .map(drop)
+    }
+
+    /// Drops the table, if it exists.
+    pub async fn remove(&self, session: &mut Session) -> Result<(), Error> {
+        session.execute_with_retry(&format!("DROP TABLE IF EXISTS {}", self.quoted(session))).await.map(drop)
+    }
+}

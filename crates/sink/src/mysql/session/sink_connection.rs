@@ -1,0 +1,49 @@
+//! A connection that can put tables in doubt.
+
+use std::ops::{Deref, DerefMut};
+
+use binlog_database::{MySqlDestination, connection};
+use binlog_types::DoubtCause;
+
+use crate::doubts::Doubts;
+use crate::error::ErrorLocation;
+
+/// A connection to the destination, with the doubts of its sink.
+#[derive(Debug)]
+pub(crate) struct Connection {
+    pub(crate) inner: connection::Connection,
+    pub(crate) doubts: Doubts,
+}
+
+impl Connection {
+    /// A connection that writes no rows, and so has no doubts to share.
+    pub(crate) fn new(destination: &MySqlDestination) -> Self {
+        Connection { inner: connection::Connection::new(destination), doubts: Doubts::default() }
+    }
+
+    /// Puts a table in doubt if the last statement, which wrote its rows, has stored a value changed.
+    pub(crate) async fn doubt_changed_value(&mut self, location: &ErrorLocation) {
+        if let Some(warning) = self.inner.take_changed_value(&location.schema, &location.table).await {
+            let reason = format!("the destination cannot store a value unchanged: {warning}");
+            self.doubts.add_at(location, DoubtCause::Value, reason);
+        }
+    }
+
+    pub(crate) async fn close(self) {
+        self.inner.close().await;
+    }
+}
+
+impl Deref for Connection {
+    type Target = connection::Connection;
+
+    fn deref(&self) -> &Self::Target {
+        &self.inner
+    }
+}
+
+impl DerefMut for Connection {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.inner
+    }
+}

@@ -1,0 +1,78 @@
+//! Asks a destination how many of some rows it has. A check and an undo compare rows in this way, without reading them.
+
+use binlog_catalog::{Row, TableRef};
+use binlog_database::Session;
+
+use crate::Error;
+use crate::dml::statement;
+use crate::sql::layout::Layout;
+use crate::sql::pattern::{self, RowPattern};
+use crate::sqlite::rows;
+
+/// Counts the rows of `table` that equal one of `rows`, byte for byte. Skips columns without a value in `rows`.
+pub async fn count_equal(session: &mut Session, table: &TableRef, rows: &[&Row]) -> Result<u64, Error> {
+    let patterns: Vec<RowPattern<'_>> = rows.iter().map(|row| RowPattern::from(*row)).collect();
+    count_matching(session, table, &patterns).await
+}
+
+/// Counts the rows of `table` that match at least one of `patterns`.
+pub async fn count_matching(
+    session: &mut Session,
+    table: &TableRef,
+    patterns: &[RowPattern<'_>],
+) -> Result<u64, Error> {
+    let layout = Layout::new(table).with_kind(session.kind());
+    if let Some(connection) = session.sqlite_connection() {
+        return rows::count_matching(connection, &layout, patterns).await;
+    }
+    Ok(session.fetch_number(&pattern::count_any_query(&layout, patterns)).await?)
+}
+
+/// Counts the matching rows of `table` for each pattern. On a server, a single scan counts all patterns, so a row
+/// counts only toward the first pattern that it matches.
+pub async fn count_copies(
+    session: &mut Session,
+    table: &TableRef,
+    patterns: &[RowPattern<'_>],
+) -> Result<Vec<u64>, Error> {
+    let layout = Layout::new(table).with_kind(session.kind());
+    if let Some(connection) = session.sqlite_connection() {
+        let mut copies = vec![0; patterns.len()];
+        for (copies, pattern) in copies.iter_mut().zip(patterns) {
+            *copies = rows::count_matching(connection, &layout, std::slice::from_ref(pattern)).await?;
+        }
+        return Ok(copies);
+    }
+    let rows = session.fetch_texts(&pattern::count_copies_query(&layout, patterns)).await?;
+    Ok(pattern::copy_counts(patterns.len(), rows))
+}
+
+/// For each row in `rows_to_find`, counts the other rows of `table` with the same values in the columns at
+/// `offsets`. The server compares the values as a unique index would. A table row counts only toward its first
+/// match in `rows_to_find`. Not for SQLite.
+pub async fn count_by_columns(
+    session: &mut Session,
+    table: &TableRef,
+    offsets: &[usize],
+    rows_to_find: &[&Row],
+) -> Result<Vec<u64>, Error> {
+    let layout = Layout::new(table).with_kind(session.kind());
+    let condition = |row: &&Row| {
+        let same_values = statement::columns_condition(&layout, offsets, row);
+        match layout.key_offsets {
+            Some(_) => format!("{same_values} AND NOT ({})", statement::key_condition(&layout, row)),
+            None => same_values,
+        }
+    };
+    let conditions: Vec<String> = rows_to_find.iter().map(condition).collect();
+    let table = statement::quoted_table(&layout);
+    let sql = pattern::count_query(&table, conditions.iter().map(String::as_str), &conditions.join(" OR "));
+    let rows = session.fetch_texts(&sql).await?;
+    Ok(pattern::copy_counts(rows_to_find.len(), rows))
+}
+
+/// Counts the rows of `table` that have the same key as one of `rows`, byte for byte.
+pub async fn count_by_key(session: &mut Session, table: &TableRef, rows: &[&Row]) -> Result<u64, Error> {
+    let keys = pattern::only_keys(&table.table, rows);
+    count_equal(session, table, &keys.iter().collect::<Vec<_>>()).await
+}
