@@ -7,7 +7,7 @@ use std::time::Duration;
 use binlog_catalog::Event;
 use binlog_formats::messages::Decoded;
 use binlog_pull::EventBatch;
-use binlog_sink::{Checkpoint, Sink, Ticket};
+use binlog_sink::{Checkpoint, Sink, SinkQueue};
 use binlog_types::{CommitTs, Doubt, DoubtCause, SchemaVersion};
 use prometheus::HistogramTimer;
 use tokio::sync::mpsc;
@@ -16,7 +16,6 @@ use tokio::time::Instant;
 use crate::Error;
 use crate::context::Context;
 use crate::destination::Output;
-use crate::position::Position;
 use crate::relay::{self, Blocking, Ready};
 
 /// The shortest time between two checkpoints, except after a DDL.
@@ -42,9 +41,10 @@ struct SubmittedEvents {
 
 pub(crate) struct Applier {
     context: Arc<Context>,
-    sink: Sink,
+    queue: SinkQueue<Checkpoint, SubmittedEvents>,
     relay: Option<Blocking<relay::Writer>>,
-    position: Position<SubmittedEvents>,
+    /// The position of the checkpoint in the destination.
+    saved: Checkpoint,
     saved_at: Instant,
     /// Whether the last events that the sink received end within a transaction.
     is_mid_transaction: bool,
@@ -63,11 +63,12 @@ impl Applier {
         checkpoint: Option<Checkpoint>,
         start_position: mpsc::Receiver<CommitTs>,
     ) -> Self {
+        let saved = Checkpoint { consistent: false, ..checkpoint.unwrap_or_default() };
         Applier {
             context,
-            sink,
+            queue: SinkQueue::new(sink, saved),
             relay,
-            position: Position::new(checkpoint),
+            saved,
             saved_at: Instant::now(),
             is_mid_transaction: false,
             start_position,
@@ -83,20 +84,20 @@ impl Applier {
         rest_timeout: Duration,
     ) -> Result<(), Error> {
         // The destination is about to change. After a crash, the checkpoint must not say that it is consistent.
-        let saved = self.sink.checkpoint().await.map_err(Error::DestinationUnavailable)?;
+        let saved = self.queue.sink.checkpoint().await.map_err(Error::DestinationUnavailable)?;
         if saved.is_some_and(|checkpoint| checkpoint.consistent) {
             self.save_checkpoint(false).await?;
         }
         let mut stop_deadline: Option<Instant> = None;
         loop {
-            let is_unsaved = self.position.is_unsaved();
+            let is_unsaved = self.queue.durable() != self.saved;
             // The sink waits for its uploads, for example in an outage of the bucket.
-            let is_stalled = self.position.unfinished() == 0 && !self.can_submit();
-            self.context.set_destination_busy(is_stalled || self.position.unfinished() > 0);
-            let after = self.position.applied().commit_ts;
+            let is_stalled = self.queue.unfinished() == 0 && !self.can_submit();
+            self.context.set_destination_busy(is_stalled || self.queue.unfinished() > 0);
+            let after = self.queue.durable().commit_ts;
             self.context.metrics.set_queue_sizes(
                 batches.len(),
-                self.sink.unfinished_jobs(),
+                self.queue.sink.unfinished_jobs(),
                 self.context.settings.workers,
             );
             tokio::select! {
@@ -104,14 +105,13 @@ impl Applier {
                 // Save the first position before applying anything. Otherwise, after a failure, the next
                 // start would begin at a later position and skip events.
                 Some(start) = self.start_position.recv() => {
-                    self.position.start_at(start);
+                    self.queue.pass(Checkpoint { commit_ts: start, ..Checkpoint::default() });
                     self.save_checkpoint(false).await?;
                 }
                 () = tokio::time::sleep_until(self.saved_at + CHECKPOINT_INTERVAL), if is_unsaved || is_stalled => self.save_checkpoint(false).await?,
                 () = self.context.stop.cancelled(), if is_stalled => break,
-                finished = self.sink.wait_for_progress(), if self.position.unfinished() > 0 => {
-                    let ticket = finished.map_err(|source| Error::ApplyFailed { after, source })?;
-                    self.finish_events(ticket).await?;
+                finished = self.queue.wait_for_progress(), if self.queue.unfinished() > 0 => {
+                    self.finish_events(finished.map_err(|source| Error::ApplyFailed { after, source })?).await?;
                 }
                 received = batches.recv(), if self.can_submit() => {
                     let Some(first_batch) = received else { break };
@@ -131,17 +131,17 @@ impl Applier {
             relay.run(relay::Writer::remove_held_events).await?;
         }
         self.wait_for_sink(0).await?;
-        if self.position.applied().commit_ts > CommitTs::ZERO {
+        if self.queue.durable().commit_ts > CommitTs::ZERO {
             self.save_checkpoint(!self.is_mid_transaction).await?;
         }
-        let after = self.position.applied().commit_ts;
-        self.sink.close().await.map_err(|source| Error::ApplyFailed { after, source })
+        let after = self.queue.durable().commit_ts;
+        self.queue.sink.close().await.map_err(|source| Error::ApplyFailed { after, source })
     }
 
     fn can_submit(&self) -> bool {
         // A sink for TiDB sometimes waits for a checkpoint at its last event. That needs the rest of the transaction.
         let is_database = matches!(self.context.settings.destination, Output::Database(_));
-        self.sink.has_room() || is_database && self.is_mid_transaction && self.position.unfinished() == 0
+        self.queue.sink.has_room() || is_database && self.is_mid_transaction && self.queue.unfinished() == 0
     }
 
     /// Submits the events of several batches together. Their memory stays reserved until they are durable.
@@ -150,7 +150,7 @@ impl Applier {
         let mut events: Vec<Event> = Vec::new();
         for batch in &mut batches {
             events.append(&mut batch.events);
-            self.sink.add_remarks(std::mem::take(&mut batch.remarks));
+            self.queue.sink.add_remarks(std::mem::take(&mut batch.remarks));
             self.context.metrics.skipped_events.inc_by(batch.skipped_count);
         }
         let Some(last_batch) = batches.last() else { return Ok(()) };
@@ -160,7 +160,7 @@ impl Applier {
         let is_skipped_ddl = |event: &Event| matches!(event, Event::Ddl(ddl) if ddl.changes.is_empty());
         if self.relay.is_some() && events.iter().any(is_skipped_ddl) {
             self.wait_for_sink(0).await?;
-            self.sink.reread_tables();
+            self.queue.sink.reread_tables();
         }
         if let Some(relay) = &mut self.relay {
             events = match relay.run(move |log| log.write(events, complete_through)).await? {
@@ -195,49 +195,44 @@ impl Applier {
         schema_version: SchemaVersion,
         batches: Vec<EventBatch>,
     ) -> Result<(), Error> {
-        let has_no_events = events.is_empty() && !self.sink.holds_events();
-        if has_no_events && self.position.pass_if_idle(complete_through, schema_version) {
-            self.context.set_applied_through(self.position.applied().commit_ts);
-            return Ok(());
-        }
         let has_ddl = events.iter().any(|event| matches!(event, Event::Ddl(_)));
         let timer = (!events.is_empty()).then(|| self.context.metrics.apply_duration.start_timer());
         self.context.metrics.count_events(&events);
-        let after = self.position.applied().commit_ts;
-        let submitted = self.sink.submit_through(events, complete_through).await;
-        let ticket = submitted.map_err(|source| Error::ApplyFailed { after, source })?;
-        let events = SubmittedEvents { has_ddl, _batches: batches, timer };
-        self.position.add(ticket, complete_through, schema_version, events);
-        Ok(())
+        let after = self.queue.durable().commit_ts;
+        let through = Checkpoint { commit_ts: complete_through, schema_version, consistent: false };
+        let kept = SubmittedEvents { has_ddl, _batches: batches, timer };
+        let submitted = self.queue.submit_through(events, complete_through, through, kept).await;
+        if self.queue.unfinished() == 0 {
+            self.context.set_applied_through(self.queue.durable().commit_ts);
+        }
+        submitted.map_err(|source| Error::ApplyFailed { after, source })
     }
 
     /// Waits until at most `max_unfinished` submissions are not durable.
     async fn wait_for_sink(&mut self, max_unfinished: usize) -> Result<(), Error> {
-        while self.position.unfinished() > max_unfinished {
-            let after = self.position.applied().commit_ts;
-            let ticket =
-                self.sink.wait_for_progress().await.map_err(|source| Error::ApplyFailed { after, source })?;
-            self.finish_events(ticket).await?;
+        while self.queue.unfinished() > max_unfinished {
+            let after = self.queue.durable().commit_ts;
+            let finished = self.queue.wait_for_progress().await;
+            self.finish_events(finished.map_err(|source| Error::ApplyFailed { after, source })?).await?;
         }
         Ok(())
     }
 
-    /// Moves the position past the events up to `finished_ticket`, which are durable now. Saves the
-    /// checkpoint if it is due.
-    async fn finish_events(&mut self, finished_ticket: Ticket) -> Result<(), Error> {
+    /// Notes that events are durable. Saves the checkpoint if it is due.
+    async fn finish_events(&mut self, finished: Vec<SubmittedEvents>) -> Result<(), Error> {
         let mut has_ddl = false;
-        while let Some(events) = self.position.finish_next(finished_ticket) {
+        for events in finished {
             has_ddl |= events.has_ddl;
             if let Some(timer) = events.timer {
                 timer.observe_duration();
                 self.context.note_applied();
             }
-            self.context.set_applied_through(self.position.applied().commit_ts);
+            self.context.set_applied_through(self.queue.durable().commit_ts);
         }
         // The sink sometimes finishes all its work before it accepts more. Use that idle moment to save the checkpoint.
-        let sink_is_idle = self.position.unfinished() == 0 && !self.sink.has_room();
+        let sink_is_idle = self.queue.unfinished() == 0 && !self.queue.sink.has_room();
         let is_due = self.saved_at.elapsed() >= CHECKPOINT_INTERVAL;
-        if has_ddl || (self.position.is_unsaved() && (is_due || sink_is_idle)) {
+        if has_ddl || (self.queue.durable() != self.saved && (is_due || sink_is_idle)) {
             self.save_checkpoint(false).await?;
         }
         Ok(())
@@ -253,25 +248,30 @@ impl Applier {
         });
         for (since, reason) in gaps.chain(stores) {
             if self.doubted.insert(reason.clone()) {
-                self.sink.doubts().add(Doubt::about_all(since, DoubtCause::Gap, reason));
+                self.queue.sink.doubts().add(Doubt::about_all(since, DoubtCause::Gap, reason));
             }
         }
     }
 
     async fn save_checkpoint(&mut self, consistent: bool) -> Result<(), Error> {
         self.context.set_destination_busy(true);
-        let mut checkpoint = Checkpoint { consistent, ..self.position.applied() };
-        let after = self.position.saved_through();
+        let mut checkpoint = Checkpoint { consistent, ..self.queue.durable() };
+        let after = self.saved.commit_ts;
         self.doubt_missing_binlogs(after);
         if let Some(relay) = &mut self.relay {
             checkpoint = relay.run(move |log| log.prepare_checkpoint(after, checkpoint)).await?;
         }
-        self.sink.save_checkpoint(checkpoint).await.map_err(|source| Error::ApplyFailed { after, source })?;
+        self.queue
+            .sink
+            .save_checkpoint(checkpoint)
+            .await
+            .map_err(|source| Error::ApplyFailed { after, source })?;
         self.saved_at = Instant::now();
         // With a bucket, the checkpoint stays behind until the events are uploaded.
-        let saved = self.sink.checkpoint().await.map_err(|source| Error::ApplyFailed { after, source })?;
+        let saved =
+            self.queue.sink.checkpoint().await.map_err(|source| Error::ApplyFailed { after, source })?;
         if let Some(saved) = saved {
-            self.position.set_saved(saved);
+            self.saved = Checkpoint { consistent: false, ..saved };
             self.context.set_checkpoint(saved.commit_ts);
         }
         Ok(())

@@ -34,7 +34,6 @@ mod http;
 mod imports;
 mod kafka;
 mod metrics;
-mod position;
 mod process;
 mod pump_discovery;
 mod reader_state;
@@ -44,9 +43,6 @@ mod report;
 mod run;
 mod serve;
 mod settings;
-
-#[doc(hidden)]
-pub mod internals;
 
 pub use config::{
     CheckpointConfig, Config, Destination, FilterRule, MigrateRule, Relay, SourceName, Syncer, TableName,

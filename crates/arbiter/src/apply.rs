@@ -1,13 +1,12 @@
 //! Passes events to the sink, which writes them to the destination, and saves the checkpoint.
 
-use std::collections::VecDeque;
 use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_catalog::{Ddl, Event, Transaction};
 use binlog_database::Destination;
-use binlog_sink::{Checkpoint, Sink, TableMapper, Ticket};
+use binlog_sink::{Checkpoint, Sink, SinkQueue, TableMapper};
 use binlog_types::{CommitTs, SchemaVersion, StartTs};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -29,13 +28,14 @@ const MAX_SUBMISSIONS: usize = 4;
 pub(crate) struct Applier<'a> {
     settings: &'a Settings,
     metrics: Arc<Metrics>,
-    sink: Sink,
+    queue: SinkQueue<Option<Bookmark>, Tally>,
     mapper: TableMapper,
     bookmarks: BookmarkTable,
     unique_keys: UniqueKeys,
     /// The transactions that wait for the sink, and the place after the last complete one.
     waiting: (Vec<Event>, Option<Bookmark>),
-    submitted: VecDeque<(Ticket, Option<Bookmark>, Tally)>,
+    /// The place that the queue has reported last.
+    reported: Option<Bookmark>,
     /// Everything up to here is durable.
     position: CommitTs,
     /// The same place as a bookmark, if that is not saved yet.
@@ -60,12 +60,12 @@ impl<'a> Applier<'a> {
         Applier {
             settings,
             metrics,
-            sink,
+            queue: SinkQueue::new(sink, None),
             mapper,
             bookmarks,
             unique_keys: UniqueKeys::default(),
             waiting: Default::default(),
-            submitted: VecDeque::new(),
+            reported: None,
             position: checkpoint.map_or(settings.initial_commit_ts, |checkpoint| checkpoint.commit_ts),
             unsaved: None,
             saved_at: Instant::now(),
@@ -86,16 +86,16 @@ impl<'a> Applier<'a> {
             self.save_checkpoint(false).await?;
         }
         loop {
-            self.metrics.set_queue_sizes(batches.len(), self.sink.unfinished_jobs());
-            let has_room =
-                self.submitted.is_empty() || self.submitted.len() < MAX_SUBMISSIONS && self.sink.has_room();
+            self.metrics.set_queue_sizes(batches.len(), self.queue.sink.unfinished_jobs());
+            let has_room = self.queue.unfinished() == 0
+                || self.queue.unfinished() < MAX_SUBMISSIONS && self.queue.sink.has_room();
             tokio::select! {
                 biased;
                 () = stop.cancelled(), if !self.is_mid_transaction => break,
                 () = tokio::time::sleep_until(self.saved_at + CHECKPOINT_INTERVAL), if self.unsaved.is_some() => {
                     self.save_checkpoint(false).await?;
                 }
-                finished = self.sink.wait_for_progress(), if !self.submitted.is_empty() => self.finish(finished)?,
+                finished = self.queue.wait_for_progress(), if self.queue.unfinished() > 0 => self.finish(finished)?,
                 batch = batches.recv(), if has_room => match batch {
                     Some(batch) => Box::pin(self.add_batch(batch)).await?,
                     None => break,
@@ -111,7 +111,7 @@ impl<'a> Applier<'a> {
         }
         self.mapper.close().await;
         self.bookmarks.close().await;
-        self.sink.close().await.map_err(|source| Error::ApplyFailed { after: self.position, source })
+        self.queue.sink.close().await.map_err(|source| Error::ApplyFailed { after: self.position, source })
     }
 
     async fn add_batch(&mut self, batch: Batch) -> Result<(), Error> {
@@ -146,7 +146,7 @@ impl<'a> Applier<'a> {
         self.bookmarks.save(Bookmark { commit_ts, offset }).await.map_err(|source| self.failed(source))?;
         tracing::info!(%commit_ts, database = ddl.schema, statement = %binlog_database::shorten_sql(&ddl.query), "applying a DDL");
         let unsure = !mem::replace(&mut self.has_run_ddl, true) && self.unsure;
-        Box::pin(self.mapper.apply_ddl(&mut self.sink, ddl, unsure)).await?;
+        Box::pin(self.mapper.apply_ddl(&mut self.queue.sink, ddl, unsure)).await?;
         self.unique_keys.check_again();
         self.position = commit_ts;
         self.metrics.count_ddl(commit_ts);
@@ -171,7 +171,7 @@ impl<'a> Applier<'a> {
                     self.finish_all().await?;
                     self.save_checkpoint(false).await?;
                     let ddl = relaxing_ddl(source, &index, commit_ts);
-                    Box::pin(self.mapper.relax_key(&mut self.sink, source, ddl)).await?;
+                    Box::pin(self.mapper.relax_key(&mut self.queue.sink, source, ddl)).await?;
                 } else if policy != ExtraUniqueKeys::Keep {
                     return Err(Error::ExtraUniqueKey { table, key, commit_ts });
                 }
@@ -182,41 +182,27 @@ impl<'a> Applier<'a> {
 
     async fn submit(&mut self) -> Result<(), Error> {
         let (events, end) = mem::take(&mut self.waiting);
-        if !events.is_empty() {
-            let tally = Tally::of(&events);
-            let ticket = self.sink.submit(events).await.map_err(|source| self.failed(source))?;
-            self.submitted.push_back((ticket, end, tally));
-        } else if let Some((_, last_end, _)) = self.submitted.back_mut() {
-            *last_end = end.or(*last_end);
-        } else {
-            self.advance(end);
-        }
-        Ok(())
+        let tally = Tally::of(&events);
+        let submitted = self.queue.submit(events, end, tally).await;
+        self.finish(submitted.map(|()| Vec::new()))
     }
 
     /// Waits until all transactions so far are durable.
     async fn finish_all(&mut self) -> Result<(), Error> {
         self.submit().await?;
-        while !self.submitted.is_empty() {
-            let finished = self.sink.wait_for_progress().await;
-            self.finish(finished)?;
-        }
-        Ok(())
+        let finished = self.queue.wait_until(0).await;
+        self.finish(finished)
     }
 
-    fn finish(&mut self, finished: Result<Ticket, binlog_sink::Error>) -> Result<(), Error> {
-        let finished = finished.map_err(|source| self.failed(source))?;
-        while let Some((_, end, tally)) = self.submitted.pop_front_if(|(ticket, ..)| *ticket <= finished) {
-            self.metrics.count(&tally);
-            self.advance(end);
-        }
-        Ok(())
-    }
-
-    fn advance(&mut self, end: Option<Bookmark>) {
-        if let Some(end) = end {
+    /// Counts the submissions that are durable now, and moves the position.
+    fn finish(&mut self, finished: Result<Vec<Tally>, binlog_sink::Error>) -> Result<(), Error> {
+        let durable = self.queue.durable();
+        // A DDL may have moved the position further since the last report.
+        if let Some(end) = durable.filter(|_| mem::replace(&mut self.reported, durable) != durable) {
             (self.position, self.unsaved) = (end.commit_ts, Some(end));
         }
+        finished.map_err(|source| self.failed(source))?.iter().for_each(|tally| self.metrics.count(tally));
+        Ok(())
     }
 
     async fn save_checkpoint(&mut self, consistent: bool) -> Result<(), Error> {
@@ -225,7 +211,7 @@ impl<'a> Applier<'a> {
         }
         let checkpoint =
             Checkpoint { commit_ts: self.position, schema_version: SchemaVersion(0), consistent };
-        self.sink.save_checkpoint(checkpoint).await.map_err(|source| self.failed(source))?;
+        self.queue.sink.save_checkpoint(checkpoint).await.map_err(|source| self.failed(source))?;
         (self.saved_at, self.has_checkpoint) = (Instant::now(), true);
         self.metrics.set_checkpoint(self.position);
         Ok(())

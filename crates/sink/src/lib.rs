@@ -3,7 +3,8 @@
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! A [`Sink`] takes the events of the stream in order. It does not read or filter binlogs.
+//! A [`Sink`] takes the events of the stream in order. It does not read or filter binlogs. A [`SinkQueue`] feeds it,
+//! and knows up to which position everything is durable.
 //!
 //! - Rows of a table with a key are reduced to their net changes: each row is deleted, or *put* (inserted or
 //!   replaced). Idempotent multi-row statements write these changes over several connections.
@@ -32,6 +33,7 @@ mod files;
 mod mysql;
 mod options;
 mod position;
+mod queue;
 pub mod row_counts;
 mod schedule;
 mod sink;
@@ -57,6 +59,7 @@ pub use files::FileDestination;
 pub use mysql::tables::loopback::{LOOPBACK_MARK_SCHEMA, LOOPBACK_MARK_TABLE};
 pub use options::{ChangeFilter, LoopbackMarks, SinkOptions};
 pub use position::Checkpoint;
+pub use queue::{Position, SinkQueue, Submissions};
 pub use sink::{Sink, Ticket};
 pub use snapshot::{SnapshotReader, SnapshotRows, TableSize};
 pub use sql::guarded_change::{GuardedChange, GuardedStatement, render_guarded_change};

@@ -1,21 +1,13 @@
 //! What a sink saves about its position in the stream.
 
 use binlog_catalog::Event;
-use binlog_types::{CommitTs, SchemaVersion, StartTs};
+use binlog_types::{CommitTs, RecordId, SchemaVersion};
 
-/// Identity of a record. Records may share a commit_ts, but then their start_ts differ.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) struct RecordId {
-    pub(crate) commit_ts: CommitTs,
-    pub(crate) start_ts: StartTs,
-}
-
-impl RecordId {
-    pub(crate) fn of(event: &Event) -> Self {
-        match event {
-            Event::Transaction(txn) => RecordId { commit_ts: txn.commit_ts, start_ts: txn.start_ts },
-            Event::Ddl(ddl) => RecordId { commit_ts: ddl.commit_ts, start_ts: ddl.start_ts },
-        }
+/// The record that an event comes from.
+pub(crate) fn record_of(event: &Event) -> RecordId {
+    match event {
+        Event::Transaction(txn) => RecordId { commit_ts: txn.commit_ts, start_ts: txn.start_ts },
+        Event::Ddl(ddl) => RecordId { commit_ts: ddl.commit_ts, start_ts: ddl.start_ts },
     }
 }
 
@@ -38,12 +30,12 @@ impl RowProgress {
             Event::Transaction(txn) => txn.chunk.through.unwrap_or(RowProgress::ALL_CHANGES),
             Event::Ddl(_) => RowProgress::ALL_CHANGES,
         };
-        RowProgress { record: RecordId::of(event), applied_changes: sequence }
+        RowProgress { record: record_of(event), applied_changes: sequence }
     }
 }
 
 /// The position up to which everything is applied.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Checkpoint {
     /// All events up to here are applied or filtered out.
     pub commit_ts: CommitTs,

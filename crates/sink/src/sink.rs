@@ -134,8 +134,7 @@ impl Sink {
             Backend::Sqlite(sink) => sink.earlier_progress(),
             Backend::Files(_) | Backend::Topic(_) => position::RowProgress::default(),
         };
-        let position::RecordId { commit_ts, start_ts } = progress.record;
-        (RecordId { commit_ts, start_ts }, progress.applied_changes)
+        (progress.record, progress.applied_changes)
     }
 
     /// Announces dropped tables that a later event will recover. With

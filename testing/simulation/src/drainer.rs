@@ -4,9 +4,9 @@
 
 use std::time::Duration;
 
-use binlog_drainer::internals::Position;
 use binlog_pull::RecordBatch;
 use binlog_sink::internals::{Jobs, Statements};
+use binlog_sink::{Checkpoint, Submissions};
 use binlog_types::{CommitTs, Range, SchemaVersion};
 use rand::Rng as _;
 
@@ -24,7 +24,8 @@ const MAX_SUBMISSIONS: usize = 6;
 struct Process {
     reader: Reader,
     /// The batches keep their memory reserved until they are durable.
-    position: Position<Vec<RecordBatch>>,
+    position: Submissions<Checkpoint, Vec<RecordBatch>>,
+    saved: Checkpoint,
     jobs: Jobs,
     idle_connections: usize,
     is_save_scheduled: bool,
@@ -78,10 +79,10 @@ impl Drainer {
                 process.idle_connections += 1;
             }
             DrainerEvent::SaveCheckpoint => {
-                let checkpoint = process.position.applied();
+                let checkpoint = process.position.durable();
                 assert!(checkpoint.commit_ts >= self.destination.position(), "the checkpoint goes back");
                 self.destination.checkpoint = Some(checkpoint);
-                process.position.set_saved(checkpoint);
+                process.saved = checkpoint;
                 process.is_save_scheduled = false;
                 self.destination.check(truth, &[self.gaps.as_slice(), &process.reader.gaps].concat());
             }
@@ -96,7 +97,9 @@ impl Drainer {
             process.idle_connections -= 1;
             scheduler.soon(own(DrainerEvent::Execute(job, statements)));
         }
-        if process.position.is_unsaved() && !std::mem::replace(&mut process.is_save_scheduled, true) {
+        if process.position.durable() != process.saved
+            && !std::mem::replace(&mut process.is_save_scheduled, true)
+        {
             let max_millis = if scheduler.chance(0.7) { 5 } else { 1000 };
             let pause = scheduler.up_to(Duration::from_millis(max_millis));
             scheduler.after(pause, own(DrainerEvent::SaveCheckpoint));
@@ -104,10 +107,11 @@ impl Drainer {
     }
 
     fn start(&mut self, source: &dyn Source, scheduler: &mut Scheduler) {
-        let position = Position::new(self.destination.checkpoint);
+        let saved = self.destination.checkpoint.unwrap_or_default();
         self.process = Some(Process {
-            reader: Reader::new(source, position.applied().commit_ts, None, scheduler),
-            position,
+            reader: Reader::new(source, saved.commit_ts, None, scheduler),
+            position: Submissions::new(saved),
+            saved,
             jobs: Jobs::new(self.destination.progress),
             idle_connections: scheduler.rng.random_range(1..=4),
             is_save_scheduled: false,
@@ -142,7 +146,7 @@ impl Process {
     /// Moves the position past the finished jobs, and gives the sink what the stream has.
     fn submit(&mut self, truth: &Truth, scheduler: &mut Scheduler) {
         loop {
-            while self.position.finish_next(self.jobs.last_done_ticket()).is_some() {}
+            self.position.finish(self.jobs.last_done_ticket());
             if self.position.unfinished() >= MAX_SUBMISSIONS {
                 return;
             }
@@ -152,9 +156,13 @@ impl Process {
             let Some(through) = batches.last().map(|last| last.complete_through) else { return };
             let transactions: Vec<_> =
                 batches.iter().flat_map(|batch| &batch.records).map(rows::decode).collect();
-            if !(transactions.is_empty() && self.position.pass_if_idle(through, SchemaVersion(1))) {
+            let through =
+                Checkpoint { commit_ts: through, schema_version: SchemaVersion(1), consistent: false };
+            if transactions.is_empty() {
+                self.position.pass(through);
+            } else {
                 let ticket = self.jobs.submit(&transactions, scheduler.rng.random_range(1..=4)).unwrap();
-                self.position.add(ticket, through, SchemaVersion(1), batches);
+                self.position.add(ticket, through, batches);
             }
         }
     }

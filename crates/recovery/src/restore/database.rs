@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::net_writer::NetWriter;
 use super::range_start::RangeStart;
 use super::settings::RestoreSettings;
-use super::sink_queue::SinkQueue;
+use super::sink_queue::{self, SinkQueue};
 use super::state::{RestoreState, ResumePoint};
 use super::table::{RestoreRow, RestoreTable, Stage};
 use crate::error::Error;
@@ -135,21 +135,21 @@ impl DatabaseWriter {
                 .keep_lock_during(net_writer.apply(&mut self.queue, events, batch, through))
                 .await?;
         } else {
-            self.queue.submit(events, batch, through).await?;
+            sink_queue::submit(&mut self.queue, events, batch, through).await?;
         }
         if has_ddl || self.saved_at.elapsed() >= SAVE_INTERVAL {
-            self.queue.update_progress().await?;
-            self.save_checkpoint(self.queue.durable_through, false).await?;
+            sink_queue::update_progress(&mut self.queue).await?;
+            self.save_checkpoint(self.queue.durable(), false).await?;
         }
         Ok(())
     }
 
     pub(crate) fn is_writing(&self) -> bool {
-        self.queue.is_writing()
+        self.queue.unfinished() > 0
     }
 
     pub(crate) async fn wait_for_progress(&mut self) -> Result<(), Error> {
-        self.queue.wait_for_progress().await
+        self.queue.wait_for_progress().await.map(drop).map_err(Error::sink(self.queue.durable()))
     }
 
     /// Writes all rows that are collected. `position` is the end of the range.
@@ -165,7 +165,7 @@ impl DatabaseWriter {
     /// Returns the position up to which everything is restored. `None` without a `NetWriter`: then every batch goes
     /// straight to the sink, and will be durable shortly.
     pub(crate) fn restored_through(&self) -> Option<CommitTs> {
-        self.net_writer.as_ref().map(|_| self.queue.durable_through)
+        self.net_writer.as_ref().map(|_| self.queue.durable())
     }
 
     /// Applies events of binlog files. Rows without a definition are mapped to the destination's tables, and a DDL
@@ -191,40 +191,52 @@ impl DatabaseWriter {
                     // The mapper may need the new table for the next row.
                     let before = ddl.commit_ts.ts().prev().into();
                     rows.push(event);
-                    self.queue.submit(std::mem::take(&mut rows), EventBatch::default(), before).await?;
-                    self.queue.finish_batches().await?;
+                    sink_queue::submit(
+                        &mut self.queue,
+                        std::mem::take(&mut rows),
+                        EventBatch::default(),
+                        before,
+                    )
+                    .await?;
+                    sink_queue::finish_batches(&mut self.queue).await?;
                     self.table_mapper.iter_mut().for_each(TableMapper::forget_tables);
                 }
                 Event::Ddl(ddl) => {
                     // Save the checkpoint right before and after the DDL. Then a crash leaves at most this statement in
                     // doubt.
                     let before = ddl.commit_ts.ts().prev().into();
-                    self.queue.submit(std::mem::take(&mut rows), EventBatch::default(), before).await?;
-                    self.queue.finish_batches().await?;
+                    sink_queue::submit(
+                        &mut self.queue,
+                        std::mem::take(&mut rows),
+                        EventBatch::default(),
+                        before,
+                    )
+                    .await?;
+                    sink_queue::finish_batches(&mut self.queue).await?;
                     self.save_checkpoint(before, false).await?;
                     if let Some(mapper) = &mut self.table_mapper {
                         mapper.run_ddl(&ddl, self.unsure).await?;
                         self.queue.sink.reread_tables();
                     }
-                    self.queue.durable_through = ddl.commit_ts;
+                    self.queue.pass(ddl.commit_ts);
                     self.save_checkpoint(ddl.commit_ts, false).await?;
                 }
             }
             self.unsure = false;
         }
-        self.queue.submit(rows, batch, through).await
+        sink_queue::submit(&mut self.queue, rows, batch, through).await
     }
 
     async fn save_checkpoint(&mut self, commit_ts: CommitTs, consistent: bool) -> Result<(), Error> {
         self.saved_at = Instant::now();
         let checkpoint = Checkpoint { commit_ts, schema_version: self.schema_version, consistent };
         self.restore_table.keep_lock().await?;
-        self.queue.save_checkpoint(checkpoint).await
+        self.queue.sink.save_checkpoint(checkpoint).await.map_err(Error::sink(commit_ts))
     }
 
     /// Ends a complete restore. `position` is the end of the range.
     pub(crate) async fn finish(mut self, position: CommitTs) -> Result<(), Error> {
-        self.queue.finish_batches().await?;
+        sink_queue::finish_batches(&mut self.queue).await?;
         self.save_checkpoint(position, true).await?;
         self.queue.sink.close().await.map_err(|source| Error::Sink { position, source })?;
         if let Some(mapper) = self.table_mapper {

@@ -19,7 +19,7 @@ use binlog_pull::EventBatch;
 use binlog_types::{CommitTs, RecordId, TableId};
 use tokio::time::Instant;
 
-use super::sink_queue::SinkQueue;
+use super::sink_queue::{self, SinkQueue};
 use crate::error::Error;
 
 /// Write all rows this often. A restore that is interrupted repeats at most this much work.
@@ -178,7 +178,7 @@ impl NetWriter {
 
     async fn submit(&mut self, queue: &mut SinkQueue, batch: EventBatch) -> Result<(), Error> {
         (self.pending_rows, self.pending_bytes, self.has_partial_rows) = (0, 0, false);
-        queue.submit(std::mem::take(&mut self.pending), batch, self.submitted_through).await
+        sink_queue::submit(queue, std::mem::take(&mut self.pending), batch, self.submitted_through).await
     }
 }
 

@@ -9,7 +9,7 @@ use binlog_catalog::{
 };
 use binlog_changes::codec::row_size;
 use binlog_database::{Destination, Session, StatementOutcome};
-use binlog_sink::{Error as SinkError, GuardedChange, Sink, SinkOptions, SnapshotReader, Ticket};
+use binlog_sink::{Error as SinkError, GuardedChange, Sink, SinkOptions, SinkQueue, SnapshotReader};
 use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, TableId};
 use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
@@ -40,13 +40,11 @@ struct TableCopy {
 /// Writes the copies.
 pub(super) struct CopyWriter {
     session: Session,
-    sink: Sink,
+    queue: SinkQueue<CommitTs, ()>,
     /// Locks the destination against other restores.
     lock: RestoreTable,
     copies: Vec<TableCopy>,
     next_commit_ts: CommitTs,
-    submitted: Ticket,
-    durable: Ticket,
     started_at: Instant,
     logged_at: Instant,
     written_rows: u64,
@@ -137,12 +135,10 @@ impl CopyWriter {
         let now = Instant::now();
         let mut writer = CopyWriter {
             session,
-            sink,
+            queue: SinkQueue::new(sink, CommitTs::ZERO),
             lock,
             copies,
             next_commit_ts: CommitTs::new(1),
-            submitted: Ticket::default(),
-            durable: Ticket::default(),
             started_at: now,
             logged_at: now,
             written_rows: 0,
@@ -258,7 +254,7 @@ impl CopyWriter {
         } else {
             self.rename_all().await?;
         }
-        self.sink.close().await.map_err(destination_error)?;
+        self.queue.sink.close().await.map_err(destination_error)?;
         self.session.close().await;
         self.lock.close().await;
         Ok(self.copies.into_iter().map(|copy| copy.rows).collect())
@@ -299,10 +295,8 @@ impl CopyWriter {
             chunk: Chunk::WHOLE,
             changes,
         });
-        while !self.sink.has_room() && self.durable < self.submitted {
-            self.durable = self.sink.wait_for_progress().await.map_err(destination_error)?;
-        }
-        self.submitted = self.sink.submit(vec![event]).await.map_err(destination_error)?;
+        self.queue.wait_for_room().await.map_err(destination_error)?;
+        self.queue.submit(vec![event], commit_ts, ()).await.map_err(destination_error)?;
         if self.logged_at.elapsed() >= LOG_INTERVAL {
             self.logged_at = Instant::now();
             self.lock.keep_lock().await?;
@@ -329,10 +323,7 @@ impl CopyWriter {
     }
 
     async fn finish_rows(&mut self) -> Result<(), Error> {
-        while self.durable < self.submitted {
-            self.durable = self.sink.wait_for_progress().await.map_err(destination_error)?;
-        }
-        Ok(())
+        self.queue.wait_until(0).await.map(drop).map_err(destination_error)
     }
 
     async fn apply_ddl(&mut self, changes: Vec<SchemaChange>) -> Result<(), Error> {
@@ -350,7 +341,7 @@ impl CopyWriter {
             changes,
             early_index_drop: false,
         };
-        self.sink.apply(vec![Event::Ddl(ddl)]).await.map_err(destination_error)
+        self.queue.sink.apply(vec![Event::Ddl(ddl)]).await.map_err(destination_error)
     }
 }
 

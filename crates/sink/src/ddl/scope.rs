@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use binlog_catalog::{Ddl, SchemaChange, TableKind, TableRef};
 use binlog_database::DbKind;
+use binlog_types::RecordId;
 use serde::{Deserialize, Serialize};
 
-use crate::position::RecordId;
 use crate::schedule::Claim;
 use crate::sql::names::TableName;
 

@@ -4,12 +4,12 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use binlog_catalog::{ChangeKind, Row, RowChange, Table, TableRef, Transaction};
-use binlog_types::CommitTs;
+use binlog_types::{CommitTs, RecordId};
 
 use super::net_changes::{NetChanges, same_key};
 use super::ordered_change::OrderedChange;
 use crate::Error;
-use crate::position::{RecordId, RowProgress};
+use crate::position::RowProgress;
 use crate::sql::layout::Layout;
 
 /// The row changes of one table with a key.

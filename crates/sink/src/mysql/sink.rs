@@ -7,7 +7,7 @@ use binlog_catalog::{Ddl, Event, SchemaChange, SequenceValue, Table, TableRef, T
 use binlog_database::error_class::{ErrorClass, classify};
 use binlog_database::server_identity::ServerInstance;
 use binlog_database::{DbKind, MySqlDestination};
-use binlog_types::{CommitTs, DoubtCause, TableId};
+use binlog_types::{CommitTs, DoubtCause, RecordId, TableId};
 
 use crate::ddl::recycle_bin::BinContents;
 use crate::ddl::scope::DdlScope;
@@ -27,7 +27,7 @@ use crate::mysql::work::job::{Job, PlannedJob};
 use crate::mysql::work::pipeline::Pipeline;
 use crate::mysql::work::progress_transaction::{self, MAX_KEYLESS_CHANGES, ProgressTransaction, TxnPart};
 use crate::mysql::work::row_statement::{Limits, OnDuplicate, RowStatement};
-use crate::position::{RecordId, RowProgress};
+use crate::position::{RowProgress, record_of};
 use crate::schedule::Claim;
 use crate::sql::layout::Layout;
 use crate::sql::names::TableName;
@@ -213,8 +213,7 @@ impl MySqlSink {
             self.destination_columns.read_tables(&mut self.main_connection, &self.pipeline, events).await?;
             let ticket = self.plan_and_submit(events)?;
             if let Some(event @ Event::Ddl(ddl)) = events.last() {
-                let may_be_applied =
-                    self.earlier_intent(RecordId::of(event)).is_some() || self.is_unsure(ddl);
+                let may_be_applied = self.earlier_intent(record_of(event)).is_some() || self.is_unsure(ddl);
                 self.destination_columns.apply_ddl(ddl, may_be_applied, ticket);
             }
             last_ticket = Some(ticket);
@@ -231,7 +230,7 @@ impl MySqlSink {
                 Event::Transaction(txn) => transactions.push(txn),
                 Event::Ddl(ddl) => {
                     self.plan_rows(std::mem::take(&mut transactions), &mut jobs)?;
-                    self.plan_ddl(ddl, RecordId::of(event), &mut jobs)?;
+                    self.plan_ddl(ddl, record_of(event), &mut jobs)?;
                 }
             }
         }

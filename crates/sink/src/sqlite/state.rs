@@ -13,13 +13,13 @@ use binlog_catalog::{Ddl, TableRef};
 use binlog_database::DbKind;
 use binlog_database::literal::sqlite_text;
 use binlog_database::names::sqlite_table;
-use binlog_types::{ClusterId, CommitTs, StartTs};
+use binlog_types::{ClusterId, CommitTs, RecordId, StartTs};
 use sqlx::sqlite::SqliteConnection;
 use sqlx::{AssertSqlSafe, Row as _};
 
 use crate::checkpoint::{TsMap, checkpoint_json, parse_checkpoint};
 use crate::ddl::scope::{AppliedBefore, DdlScope};
-use crate::position::{RecordId, RowProgress};
+use crate::position::RowProgress;
 use crate::{Checkpoint, Error};
 
 #[derive(Debug)]

@@ -263,7 +263,7 @@ fn options() -> SinkOptions {
 
 /// Restores the events after the checkpoint. Writes all rows now and then.
 async fn restore(queue: &mut SinkQueue, events: &[Event], rng: &mut SmallRng) {
-    let start = queue.durable_through;
+    let start = queue.durable();
     let mut temp_dir = tempfile::tempdir().ok();
     let path = temp_dir.as_ref().unwrap().path().to_owned();
     let limits = MemoryLimits { max_bytes: rng.random_range(200..5000), temp_dir: path };
@@ -297,20 +297,20 @@ async fn restore(queue: &mut SinkQueue, events: &[Event], rng: &mut SmallRng) {
         if rng.random_bool(0.1) {
             writer.write_all(queue, position).await.unwrap();
         }
-        queue.update_progress().await.unwrap();
-        if queue.durable_through > saved && rng.random_bool(0.5) {
-            saved = queue.durable_through;
+        sink_queue::update_progress(queue).await.unwrap();
+        if queue.durable() > saved && rng.random_bool(0.5) {
+            saved = queue.durable();
             save(queue, saved).await;
         }
     }
     writer.write_all(queue, position).await.unwrap();
-    queue.finish_batches().await.unwrap();
+    sink_queue::finish_batches(queue).await.unwrap();
     save(queue, position).await;
 }
 
 async fn save(queue: &mut SinkQueue, commit_ts: CommitTs) {
     let checkpoint = Checkpoint { commit_ts, schema_version: SchemaVersion(1), consistent: false };
-    queue.save_checkpoint(checkpoint).await.unwrap();
+    queue.sink.save_checkpoint(checkpoint).await.unwrap();
 }
 
 /// Restores a random history, and interrupts the restore several times.
@@ -340,7 +340,7 @@ async fn check_history(destination: &Destination, seed: u64) {
             let events: Vec<Event> =
                 events.iter().filter(|event| event.commit_ts() > saved).cloned().collect();
             writer.apply(&mut queue, events, EventBatch::default(), saved).await.unwrap();
-            queue.finish_batches().await.unwrap();
+            sink_queue::finish_batches(&mut queue).await.unwrap();
         }
         if matches!(destination, Destination::Sqlite(_)) {
             // The task of a dropped sink would go on.

@@ -6,12 +6,12 @@ use std::sync::{Mutex, PoisonError};
 
 use binlog_database::literal;
 use binlog_database::names::mysql_table;
-use binlog_types::{ClusterId, CommitTs, StartTs};
+use binlog_types::{ClusterId, CommitTs, RecordId, StartTs};
 use sqlx::Row as _;
 
 use crate::Error;
 use crate::mysql::session::sink_connection::Connection;
-use crate::position::{RecordId, RowProgress};
+use crate::position::RowProgress;
 
 /// Access to the two tables, which all connections of a sink share.
 #[derive(Debug)]

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use binlog_database::names::backtick;
 use binlog_database::writer::Writer;
-use binlog_types::{CommitTs, StartTs};
+use binlog_types::{CommitTs, RecordId, StartTs};
 use sqlx::Row as _;
 
 use crate::checkpoint::{TsMap, checkpoint_json};
@@ -22,7 +22,7 @@ use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::tables::checkpoint::CheckpointTable;
 use crate::mysql::tables::checkpoint_copy::CheckpointCopy;
 use crate::mysql::tables::sink_tables::{Intent, SinkTables};
-use crate::position::{RecordId, RowProgress};
+use crate::position::RowProgress;
 use crate::{Checkpoint, Error, SinkOptions};
 
 #[derive(Debug)]

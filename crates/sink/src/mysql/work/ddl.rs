@@ -8,13 +8,12 @@ use binlog_database::error_class::{
     ALREADY_DONE, ErrorClass, MISSING_OBJECT, MULTIPLE_PRIMARY_KEYS, classify, server_code,
 };
 use binlog_database::{NotApplied, literal, shorten_sql};
-use binlog_types::{DoubtCause, server_message_without_values};
+use binlog_types::{DoubtCause, RecordId, server_message_without_values};
 use sqlx::Row as _;
 
 use crate::ddl::{DdlStatement, defined_columns};
 use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::tables::sink_tables::{Intent, SinkTables};
-use crate::position::RecordId;
 use crate::{Error, ErrorLocation};
 
 /// A DDL to apply. If an earlier run started it, the statements recorded as finished are skipped. The next statement

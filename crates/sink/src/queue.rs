@@ -1,0 +1,180 @@
+//! Gives events to a sink, waits for it, and advances the position. The drainer, the arbiter, a restore and a copy all do
+//! that through [`SinkQueue`].
+//!
+//! **Invariant:** the position never passes an event that is not durable in the destination, and never falls.
+
+use std::collections::VecDeque;
+
+use binlog_catalog::Event;
+use binlog_types::CommitTs;
+
+use crate::error::Error;
+use crate::position::Checkpoint;
+use crate::sink::{Sink, Ticket};
+
+/// A place in the caller's stream.
+pub trait Position: Copy {
+    /// The place after this one and `later`.
+    #[must_use]
+    fn and(self, later: Self) -> Self;
+}
+
+impl Position for CommitTs {
+    fn and(self, later: Self) -> Self {
+        self.max(later)
+    }
+}
+
+impl Position for Checkpoint {
+    fn and(self, later: Self) -> Self {
+        let schema_version = self.schema_version.max(later.schema_version);
+        Checkpoint { commit_ts: self.commit_ts.max(later.commit_ts), schema_version, consistent: false }
+    }
+}
+
+/// `None` is no place: the events end within a transaction.
+impl<T: Copy> Position for Option<T> {
+    fn and(self, later: Self) -> Self {
+        later.or(self)
+    }
+}
+
+/// The submissions that are not durable yet, and the position before them. This part does no I/O.
+///
+/// `T` is what the caller keeps until a submission is durable, such as its share of a memory budget.
+#[derive(Debug)]
+pub struct Submissions<P, T> {
+    unfinished: VecDeque<(Ticket, P, T)>,
+    durable: P,
+}
+
+impl<P: Position, T> Submissions<P, T> {
+    /// Starts with everything up to `durable` in the destination.
+    pub fn new(durable: P) -> Self {
+        Submissions { unfinished: VecDeque::new(), durable }
+    }
+
+    /// Notes that the sink has received all events up to `through`, the last ones under `ticket`.
+    pub fn add(&mut self, ticket: Ticket, through: P, kept: T) {
+        self.unfinished.push_back((ticket, through, kept));
+    }
+
+    /// Passes a part of the stream that has no events. The position follows when all earlier events are durable.
+    pub fn pass(&mut self, through: P) {
+        let last = self.unfinished.back_mut().map_or(&mut self.durable, |(_, last, _)| last);
+        *last = last.and(through);
+    }
+
+    /// Passes the submissions up to `ticket`, which are durable now. Returns what the caller has kept for them.
+    pub fn finish(&mut self, ticket: Ticket) -> Vec<T> {
+        let mut finished = Vec::new();
+        while let Some((_, through, kept)) = self.unfinished.pop_front_if(|(own, ..)| *own <= ticket) {
+            self.durable = self.durable.and(through);
+            finished.push(kept);
+        }
+        finished
+    }
+
+    /// The number of submissions that are not durable yet.
+    pub fn unfinished(&self) -> usize {
+        self.unfinished.len()
+    }
+
+    /// Everything up to here is durable, so a checkpoint may name it.
+    pub fn durable(&self) -> P {
+        self.durable
+    }
+}
+
+/// A sink with its [`Submissions`].
+#[derive(Debug)]
+pub struct SinkQueue<P, T> {
+    /// The caller saves checkpoints with it.
+    pub sink: Sink,
+    submissions: Submissions<P, T>,
+}
+
+impl<P: Position, T> SinkQueue<P, T> {
+    /// Starts with everything up to `durable` in the destination.
+    pub fn new(sink: Sink, durable: P) -> Self {
+        SinkQueue { sink, submissions: Submissions::new(durable) }
+    }
+
+    /// Gives events to the sink, even if it is full. Once they are durable, the position is `through`.
+    pub async fn submit(&mut self, events: Vec<Event>, through: P, kept: T) -> Result<(), Error> {
+        self.submit_through(events, CommitTs::MAX, through, kept).await
+    }
+
+    /// Like [`SinkQueue::submit`]. [`Sink::submit_through`] explains `complete_through`.
+    pub async fn submit_through(
+        &mut self,
+        events: Vec<Event>,
+        complete_through: CommitTs,
+        through: P,
+        kept: T,
+    ) -> Result<(), Error> {
+        if events.is_empty() && !self.sink.holds_events() {
+            self.submissions.pass(through);
+        } else {
+            let ticket = self.sink.submit_through(events, complete_through).await?;
+            self.submissions.add(ticket, through, kept);
+        }
+        Ok(())
+    }
+
+    /// See [`Submissions::pass`].
+    pub fn pass(&mut self, through: P) {
+        self.submissions.pass(through);
+    }
+
+    /// Waits until more submissions are durable, and returns what the caller has kept for them. Cancel safe.
+    pub async fn wait_for_progress(&mut self) -> Result<Vec<T>, Error> {
+        let ticket = self.sink.wait_for_progress().await?;
+        Ok(self.submissions.finish(ticket))
+    }
+
+    /// Waits while the sink is full. A full sink without work waits for the next checkpoint, and still accepts events.
+    pub async fn wait_for_room(&mut self) -> Result<(), Error> {
+        while !self.sink.has_room() && self.unfinished() > 0 {
+            self.wait_for_progress().await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until at most `max_unfinished` submissions are not durable. Returns what the caller has kept for the others.
+    pub async fn wait_until(&mut self, max_unfinished: usize) -> Result<Vec<T>, Error> {
+        let mut finished = Vec::new();
+        while self.unfinished() > max_unfinished {
+            finished.extend(self.wait_for_progress().await?);
+        }
+        Ok(finished)
+    }
+
+    /// See [`Submissions::unfinished`].
+    pub fn unfinished(&self) -> usize {
+        self.submissions.unfinished()
+    }
+
+    /// See [`Submissions::durable`].
+    pub fn durable(&self) -> P {
+        self.submissions.durable()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_position_waits_for_all_earlier_events() {
+        let at = CommitTs::new;
+        let mut submissions = Submissions::new(at(5));
+        submissions.pass(at(3));
+        assert_eq!(submissions.durable(), at(5), "it never falls");
+        submissions.add(Ticket(1), at(10), "a");
+        submissions.add(Ticket(2), at(20), "b");
+        submissions.pass(at(30));
+        assert_eq!((submissions.finish(Ticket(1)), submissions.durable()), (vec!["a"], at(10)));
+        assert_eq!((submissions.finish(Ticket(2)), submissions.durable()), (vec!["b"], at(30)));
+    }
+}
