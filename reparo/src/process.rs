@@ -23,6 +23,10 @@ use crate::settings::{LogSettings, Task};
 /// [`init_terminal_logging`].
 const FILE_ONLY: &str = "reparo";
 
+/// The crates whose notes a terminal shows. Of the others, it shows only warnings and errors.
+const TALKING_CRATES: [&str; 5] =
+    ["binlog_reparo", "binlog_recovery", "binlog_snapshot", "binlog_changes", "binlog_range"];
+
 /// Runs one command, and returns the process's exit code. The code is 0 only if the command read the whole range and
 /// found no problem. `args` excludes the program name.
 pub fn main(args: Vec<OsString>) -> ExitCode {
@@ -50,12 +54,7 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
 
 fn run(command: Command, mut task: Task, log: &LogSettings, options: &RunOptions) -> anyhow::Result<()> {
     log.install()?;
-    init_terminal_logging(
-        &["binlog_reparo", "binlog_recovery", "binlog_range"],
-        &log.log_level,
-        &log.log_file,
-        LogTo::Stderr,
-    )?;
+    init_terminal_logging(&TALKING_CRATES, &log.log_level, &log.log_file, LogTo::Stderr)?;
     tracing::info!(target: FILE_ONLY, version = version_text().lines().next().unwrap_or_default(), "Welcome to Reparo");
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     runtime.block_on(async {

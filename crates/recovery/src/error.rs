@@ -2,32 +2,10 @@
 
 use std::path::PathBuf;
 
-use binlog_sink::MapperError;
 use binlog_types::CommitTs;
 
 use crate::condition::ConditionError;
 use crate::undo::UndoError;
-
-impl From<MapperError> for Error {
-    fn from(error: MapperError) -> Self {
-        match error {
-            MapperError::Sink { position, source } => Error::Sink { position, source },
-            MapperError::MissingTable { table, commit_ts } => Error::MissingTable { table, commit_ts },
-            MapperError::MissingColumns { table, columns, commit_ts } => {
-                Error::MissingColumns { table, columns, commit_ts }
-            }
-            MapperError::DdlFailed { commit_ts, statement, why } => {
-                Error::DdlFailed { commit_ts, statement, why }
-            }
-        }
-    }
-}
-
-impl From<binlog_changes::Error> for Error {
-    fn from(binlog_changes::Error { directory, source }: binlog_changes::Error) -> Self {
-        Error::TemporaryFile { directory, source }
-    }
-}
 
 impl Error {
     /// Returns a closure that wraps an error of the destination. Everything at or below `position` is restored.
@@ -38,11 +16,6 @@ impl Error {
     /// Wraps an error of the tables in which reparo keeps its progress.
     pub(crate) fn own_table(source: impl Into<binlog_sink::Error>) -> Self {
         Error::RestoreTable { source: source.into() }
-    }
-
-    /// Wraps an error from the live database.
-    pub(crate) fn live_database(source: binlog_sink::Error) -> Self {
-        Error::LiveDatabase { source }
     }
 }
 

@@ -29,11 +29,11 @@ mod counts;
 mod diff;
 mod drill;
 mod error;
+mod error_conversions;
 mod flashback;
 #[cfg(test)]
 mod fuzz;
 mod interval;
-mod kept_versions;
 mod live;
 mod load;
 mod look;

@@ -1,12 +1,11 @@
 //! Everything that reparo keeps in a destination: the tables of the schema `tidb_binlog_reparo`, and its locks.
 //!
-//! A restore's sink has its checkpoint there, too, and a load has [`LOAD_TABLES`].
+//! A restore's sink has its checkpoint there, too, and a load has [`binlog_snapshot::LOAD_TABLES`].
 
 use binlog_database::{MAX_IDLE_SECONDS, OwnTable, Session};
+use binlog_snapshot::SCHEMA;
 
 use crate::error::Error;
-
-pub(crate) const SCHEMA: &str = "tidb_binlog_reparo";
 
 /// The last restore.
 pub(crate) const RESTORE: OwnTable = OwnTable::new(
@@ -34,19 +33,6 @@ pub(crate) const ACTIONS: OwnTable =
 /// The scratch databases of a drill.
 pub(crate) const DRILL: OwnTable = OwnTable::new(SCHEMA, "drill", "name VARCHAR(64) PRIMARY KEY")
     .with_options("CHARACTER SET utf8mb4 COLLATE utf8mb4_bin");
-
-/// The state of the last load, its complete files, and its committed batches.
-pub(crate) const LOAD_TABLES: [OwnTable; 3] = [
-    OwnTable::new(SCHEMA, "load", "id INT PRIMARY KEY, identity MEDIUMTEXT NOT NULL, complete INT NOT NULL"),
-    OwnTable::new(SCHEMA, "load_files", "file INT PRIMARY KEY, row_count BIGINT NOT NULL")
-        .with_options("ENGINE=InnoDB"),
-    OwnTable::new(
-        SCHEMA,
-        "load_batches",
-        "file INT, batch BIGINT, row_count BIGINT NOT NULL, PRIMARY KEY (file, batch)",
-    )
-    .with_options("ENGINE=InnoDB"),
-];
 
 /// The lock that a drill holds on its server.
 pub(crate) const DRILL_LOCK: &str = "tidb_binlog_reparo_drill";

@@ -1,13 +1,25 @@
 //! Asks a destination how many of some rows it has. A check and an undo compare rows in this way, without reading them.
 
 use binlog_catalog::{Row, TableRef};
-use binlog_database::Session;
+use binlog_database::{DbKind, Session};
 
 use crate::Error;
 use crate::dml::statement;
 use crate::sql::layout::Layout;
 use crate::sql::pattern::{self, RowPattern};
 use crate::sqlite::rows;
+
+pub use crate::sql::pattern::{copy_counts, only_keys};
+
+/// The query of [`count_matching`] for a server.
+pub fn count_any_query(table: &TableRef, kind: DbKind, patterns: &[RowPattern<'_>]) -> String {
+    pattern::count_any_query(&Layout::new(table).with_kind(kind), patterns)
+}
+
+/// The query of [`count_copies`] for a server. [`copy_counts`] reads its result.
+pub fn count_copies_query(table: &TableRef, kind: DbKind, patterns: &[RowPattern<'_>]) -> String {
+    pattern::count_copies_query(&Layout::new(table).with_kind(kind), patterns)
+}
 
 /// Counts the rows of `table` that equal one of `rows`, byte for byte. Skips columns without a value in `rows`.
 pub async fn count_equal(session: &mut Session, table: &TableRef, rows: &[&Row]) -> Result<u64, Error> {
@@ -44,7 +56,7 @@ pub async fn count_copies(
         return Ok(copies);
     }
     let rows = session.fetch_texts(&pattern::count_copies_query(&layout, patterns)).await?;
-    Ok(pattern::copy_counts(patterns.len(), rows))
+    Ok(copy_counts(patterns.len(), rows))
 }
 
 /// For each row in `rows_to_find`, counts the other rows of `table` with the same values in the columns at
@@ -68,11 +80,11 @@ pub async fn count_by_columns(
     let table = statement::quoted_table(&layout);
     let sql = pattern::count_query(&table, conditions.iter().map(String::as_str), &conditions.join(" OR "));
     let rows = session.fetch_texts(&sql).await?;
-    Ok(pattern::copy_counts(rows_to_find.len(), rows))
+    Ok(copy_counts(rows_to_find.len(), rows))
 }
 
 /// Counts the rows of `table` that have the same key as one of `rows`, byte for byte.
 pub async fn count_by_key(session: &mut Session, table: &TableRef, rows: &[&Row]) -> Result<u64, Error> {
-    let keys = pattern::only_keys(&table.table, rows);
+    let keys = only_keys(&table.table, rows);
     count_equal(session, table, &keys.iter().collect::<Vec<_>>()).await
 }

@@ -5,9 +5,10 @@
 
 use binlog_database::names::backtick;
 use binlog_database::{Destination, MAX_IDLE_SECONDS, Session};
+use binlog_snapshot::{LOAD_TABLES, SCHEMA};
 
 use crate::error::Error;
-use crate::own_tables::{DRILL, DRILL_LOCK, LOAD_TABLES, SCHEMA};
+use crate::own_tables::{DRILL, DRILL_LOCK};
 use crate::restore::table::RestoreTable;
 
 #[derive(Debug)]

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use binlog_formats::backup::TableName;
 use binlog_range::Renames;
+use binlog_snapshot::LoadTable;
 
-use super::table::LoadTable;
 use crate::error::Error;
 use crate::restore::settings::RestoreSettings;
 use crate::restore::table::{RestoreTable, Stage};

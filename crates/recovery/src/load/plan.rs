@@ -7,12 +7,11 @@ use std::sync::Arc;
 use binlog_bucket::Location;
 use binlog_database::{Destination, Session};
 use binlog_formats::backup::{Backup, BackupKind};
+use binlog_snapshot::{LoadTable, SelectedBackup};
 use binlog_types::{ByteSize, ClusterId};
 
 use super::br;
 use super::decision::{Decision, TableToLoad, decide};
-use super::selection::SelectedBackup;
-use super::table::LoadTable;
 use crate::error::Error;
 use crate::restore::settings::{BackupToLoad, RestoreSettings};
 use crate::restore::table::without_backslashes;
@@ -57,8 +56,9 @@ impl LoadPlan {
         match position.kind {
             BackupKind::Directory(dir) => {
                 let (range, time_zone) = (range.clone(), backup.time_zone.clone());
-                let read =
-                    tokio::task::spawn_blocking(move || SelectedBackup::read(&dir, &range, &time_zone));
+                let read = tokio::task::spawn_blocking(move || {
+                    SelectedBackup::read(&dir, &range.tables, &time_zone)
+                });
                 let selected = read.await.map_err(|_| Error::ReaderPanicked { position: position.tso })??;
                 let tables = selected.files.tables.iter().map(|table| {
                     let has_rows = table.rows.map_or(!table.files.is_empty(), |rows| rows > 0);

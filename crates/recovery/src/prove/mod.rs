@@ -21,10 +21,10 @@ use binlog_database::{Destination, Session};
 use binlog_pull::EventBatch;
 use binlog_range::{CheckedRange, RangeSettings};
 use binlog_sink::Doubts;
+use binlog_snapshot::SCHEMA;
 use binlog_types::Doubt;
 
 use crate::error::Error;
-use crate::own_tables::SCHEMA;
 use crate::read_events::{follow_batch, read_batches};
 use crate::summary::Summary;
 use expected::ExpectedContents;

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use binlog_catalog::ddl::{Statement, Subject};
 use binlog_catalog::{Ddl, SchemaChange, TableRef, Transaction};
 use binlog_database::{Destination, Session};
+use binlog_snapshot::SCHEMA;
 use binlog_types::CommitTs;
 
 use crate::error::Error;
-use crate::own_tables::SCHEMA;
 
 const PRIVILEGES: [&str; 8] = ["SELECT", "INSERT", "UPDATE", "DELETE", "CREATE", "DROP", "ALTER", "INDEX"];
 

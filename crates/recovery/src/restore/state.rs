@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use binlog_database::Destination;
 use binlog_range::{CheckedRange, RangeFeed};
 use binlog_sink::{RecycleBin, Sink, SinkOptions};
+use binlog_snapshot::SCHEMA;
 use binlog_types::{CommitTs, Range, SchemaVersion};
 
 use super::settings::RestoreSettings;
 use super::table::{RestoreRow, RestoreTable, Stage, without_backslashes};
 use crate::error::Error;
-use crate::own_tables::SCHEMA;
 
 /// What the last restore saved in the destination database. The database stays locked against other restores.
 #[derive(Debug)]

@@ -11,13 +11,12 @@ use std::time::Duration;
 
 use binlog_database::{Destination, MAX_IDLE_SECONDS, OwnTable, Session, lock_file};
 use binlog_disk::FileLock;
+use binlog_snapshot::{LOAD_TABLES, SCHEMA};
 use binlog_types::{ClusterId, CommitTs};
 use tokio::time::{Instant, sleep};
 
 use crate::error::Error;
-use crate::own_tables::{
-    ACTIONS, DRILL, DRILL_LOCK, LOAD_TABLES, LOCK_TIMEOUT_SECONDS, RESTORE, SCHEMA, UNDO, lock_server,
-};
+use crate::own_tables::{ACTIONS, DRILL, DRILL_LOCK, LOCK_TIMEOUT_SECONDS, RESTORE, UNDO, lock_server};
 
 pub(crate) use self::row::{RestoreRow, Stage, without_backslashes};
 

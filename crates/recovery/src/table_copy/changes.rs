@@ -6,7 +6,8 @@ use std::time::Duration;
 use binlog_catalog::sql::{Token, tokens};
 use binlog_catalog::{Ddl, Event, Row, SchemaChange, TableFilter, TableKind, TableRef, Transaction};
 use binlog_range::{Bounds, CheckedRange, RangeSettings, Renames, RequiredNames};
-use binlog_sink::{GuardedChange, SnapshotReader};
+use binlog_sink::GuardedChange;
+use binlog_snapshot::SnapshotReader;
 use binlog_types::{CommitTs, SourceGap, local_time};
 use tokio::time::Instant;
 
@@ -252,13 +253,12 @@ async fn is_in_snapshot(snapshot: &mut SnapshotReader, chunk: &[GuardedChange]) 
         // These rows were deleted since the moment. In a keyless table, other copies of them may exist.
         let deleted_rows: Vec<&Row> =
             chunk.iter().filter(|_| has_key).filter_map(|change| change.wanted.as_ref()).collect();
-        return Ok(deleted_rows.is_empty()
-            || snapshot.count_by_key(table, &deleted_rows).await.map_err(Error::live_database)? == 0);
+        return Ok(deleted_rows.is_empty() || snapshot.count_by_key(table, &deleted_rows).await? == 0);
     }
     if has_key {
-        let found = snapshot.count_equal(table, &present_rows).await.map_err(Error::live_database)?;
+        let found = snapshot.count_equal(table, &present_rows).await?;
         return Ok(found == present_rows.len() as u64);
     }
-    let copies = snapshot.count_copies(table, &present_rows).await.map_err(Error::live_database)?;
+    let copies = snapshot.count_copies(table, &present_rows).await?;
     Ok(chunk.iter().zip(copies).all(|(change, found)| found >= change.copies))
 }

@@ -8,29 +8,25 @@
 //! complete.
 
 mod changes;
-mod definition;
-mod moment;
 mod report;
 mod settings;
-mod source_table;
-mod writer;
 
 use std::future::Future;
 
-use binlog_sink::{SnapshotReader, TableSize};
+use binlog_snapshot::{
+    CopyTarget, CopyWriter, KeptVersions, SnapshotReader, SourceTable, TableSize, copy_names,
+    read_before_drops,
+};
 use binlog_types::{ByteSize, CommitTs, Range, local_time};
 use tokio::time::Instant;
 
-pub use report::{CopiedTable, TableCopyReport};
-pub use settings::TableCopySettings;
-
-use changes::LaterChanges;
-use source_table::read_tables;
-use writer::CopyWriter;
-
 use crate::action_log::ActionLog;
 use crate::error::Error;
-use crate::kept_versions::KeptVersions;
+use crate::restore::table::RestoreTable;
+use changes::LaterChanges;
+
+pub use report::{CopiedTable, TableCopyReport};
+pub use settings::TableCopySettings;
 
 /// Used to estimate the time. The real speed depends on the servers.
 const ASSUMED_ROWS_PER_SECOND: u64 = 50_000;
@@ -61,22 +57,29 @@ pub async fn copy_tables_with_log(
 
 async fn copy(settings: &TableCopySettings, log: &mut ActionLog) -> Result<TableCopyReport, Error> {
     let started = Instant::now();
-    let mut reader = SnapshotReader::connect(&settings.live).await.map_err(Error::live_database)?;
+    let mut reader = SnapshotReader::connect(&settings.live).await?;
     let _kept_versions = KeptVersions::of(&mut reader, &settings.range.cluster.tls).await;
     let mut later_changes = None;
     let moment = settings.range.bounds.through;
     let snapshot = match moment {
-        Some(moment) => moment::read_at(&mut reader, moment, &settings.range.tables).await?,
+        Some(moment) => read_before_drops(&mut reader, moment, &settings.range.tables).await?,
         None => None,
     };
     let (moment, reads_moment) = (snapshot.or(moment), snapshot.is_some());
     if !reads_moment {
-        reader.read_now().await.map_err(Error::live_database)?;
+        reader.read_now().await?;
     }
-    let mut tables = read_tables(settings, &mut reader).await?;
+    let mut tables = SourceTable::read_all(&mut reader, &settings.range.tables).await?;
+    let new_name = |name: &str| settings.range.renames.new_name(name).cloned();
+    let target = CopyTarget {
+        destination: &settings.destination,
+        new_name: &new_name,
+        workers: settings.workers,
+        batch_rows: settings.batch_rows,
+    };
     let has_tables = !tables.is_empty();
     // Detect name conflicts now, because reading the binlogs may take a long time.
-    writer::copy_names(settings, &tables).await?;
+    copy_names(&target, &tables).await?;
     if let Some(moment) = moment.filter(|_| !reads_moment) {
         let changes = LaterChanges::read(settings, &mut reader, moment).await?;
         tables.retain(|table| table.existed_before(&changes.created_tables));
@@ -90,7 +93,7 @@ async fn copy(settings: &TableCopySettings, log: &mut ActionLog) -> Result<Table
         return Err(Error::NoSuchTable { tables });
     }
     let mut report = TableCopyReport { moment, reads_moment, ..TableCopyReport::default() };
-    for (table, copy) in tables.iter().zip(writer::copy_names(settings, &tables).await?) {
+    for (table, copy) in tables.iter().zip(copy_names(&target, &tables).await?) {
         let TableSize { rows, bytes } = table.size;
         tracing::info!(
             "{copy} becomes a copy of {}: about {rows} rows and {}, which take about {} s",
@@ -109,17 +112,38 @@ async fn copy(settings: &TableCopySettings, log: &mut ActionLog) -> Result<Table
         return Ok(report);
     }
     log.begin(Range { after: CommitTs::ZERO, through: moment.unwrap_or_default() }).await;
-    let mut writer = CopyWriter::start(settings, &tables).await?;
-    for table in &tables {
-        writer.copy_rows(table, &mut reader).await?;
-    }
-    reader.close().await;
-    if let Some(changes) = later_changes {
-        writer.take_back(changes).await?;
-    }
-    for (copied, rows) in report.tables.iter_mut().zip(writer.finish().await?) {
+    let mut lock = RestoreTable::open(&settings.destination).await?;
+    let rows = lock.keep_lock_during(write_copies(&target, &tables, reader, later_changes)).await?;
+    lock.close().await;
+    for (copied, rows) in report.tables.iter_mut().zip(rows) {
         copied.rows = rows;
     }
     report.elapsed = started.elapsed();
     Ok(report)
+}
+
+/// Copies the rows, and takes `later_changes` back in the copies. Returns the number of rows of each copy.
+async fn write_copies(
+    target: &CopyTarget<'_>,
+    tables: &[SourceTable],
+    mut reader: SnapshotReader,
+    later_changes: Option<LaterChanges>,
+) -> Result<Vec<u64>, Error> {
+    let mut writer = CopyWriter::start(target, tables).await?;
+    for table in tables {
+        writer.copy_rows(table, &mut reader).await?;
+    }
+    reader.close().await;
+    if let Some(changes) = later_changes {
+        writer.finish_rows().await?;
+        if changes.count() > 0 {
+            tracing::info!("taking {} later row changes back in the copy", changes.count());
+        }
+        let mut chunks = changes.into_chunks();
+        while let Some(chunk) = chunks.next().await {
+            writer.take_back(chunk).await?;
+        }
+        chunks.finish().await?;
+    }
+    Ok(writer.finish().await?)
 }

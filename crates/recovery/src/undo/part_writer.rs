@@ -142,9 +142,8 @@ impl PartWriter {
             if logged_at.elapsed() >= LOG_INTERVAL {
                 logged_at = Instant::now();
                 let UndoProgress { done: now_done, total, .. } = self.undo;
-                let seconds_per_change = started_at.elapsed().as_secs_f64() / (now_done - done).max(1) as f64;
-                let seconds_left = seconds_per_change * (total - now_done) as f64;
-                tracing::info!("{now_done} of {total} changes are undone, about {seconds_left:.0} s left");
+                let left = binlog_cli::time_left(started_at.elapsed(), now_done - done, total - done);
+                tracing::info!("{now_done} of {total} changes are undone{left}");
             }
         }
         Ok(())

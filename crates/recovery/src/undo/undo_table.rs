@@ -9,13 +9,14 @@ use std::time::Duration;
 use binlog_catalog::{ChangeKind, Transaction, Value};
 use binlog_database::{Destination, Session, literal};
 use binlog_sink::BEGIN_SQL;
+use binlog_snapshot::SCHEMA;
 use binlog_types::CommitTs;
 use tokio::time::timeout;
 
 use super::error::UndoError;
 use super::progress::{UndoProgress, selection_text};
 use crate::error::Error;
-use crate::own_tables::{LOCK_TIMEOUT_SECONDS, SCHEMA, UNDO, lock_server};
+use crate::own_tables::{LOCK_TIMEOUT_SECONDS, UNDO, lock_server};
 
 /// After a signal, wait this long for the server to end the open transaction.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);

@@ -80,7 +80,7 @@ pub(crate) fn count_copies_query(layout: &Layout, patterns: &[RowPattern<'_>]) -
 }
 
 /// Converts the result of a [`count_copies_query`] to one count per pattern. `patterns` is the number of patterns.
-pub(crate) fn copy_counts(patterns: usize, rows: Vec<Vec<Option<String>>>) -> Vec<u64> {
+pub fn copy_counts(patterns: usize, rows: Vec<Vec<Option<String>>>) -> Vec<u64> {
     let mut copies = vec![0; patterns];
     for row in rows {
         let mut numbers = row.into_iter().map(|text| text.and_then(|text| text.parse::<u64>().ok()));
@@ -94,7 +94,7 @@ pub(crate) fn copy_counts(patterns: usize, rows: Vec<Vec<Option<String>>>) -> Ve
 }
 
 /// Returns copies of `rows` with all non-key values removed.
-pub(crate) fn only_keys(table: &Table, rows: &[&Row]) -> Vec<Row> {
+pub fn only_keys(table: &Table, rows: &[&Row]) -> Vec<Row> {
     let key = table.key_columns().unwrap_or_default();
     let only_key = |row: &&Row| -> Row {
         let values = row.iter().enumerate();

@@ -14,12 +14,13 @@ use binlog_changes::{MemoryLimits, NetChange};
 use binlog_database::Session;
 use binlog_range::{Bounds, ClusterAccess, RangeSettings, Source};
 use binlog_sink::GuardedChange;
+use binlog_snapshot::SCHEMA;
 use binlog_testkit::{Comparison, Mariadb, SqlServer, assert_same, fixtures};
 use binlog_types::{SchemaVersion, TableId};
 use tokio::time::sleep;
 
 use super::*;
-use crate::own_tables::{SCHEMA, UNDO};
+use crate::own_tables::UNDO;
 use crate::undo::UndoScope;
 use crate::undo::tests::{common, destination, events, fill, mark, scope, undo_of};
 

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use binlog_cluster::PdClient;
-use binlog_sink::SnapshotReader;
 use binlog_types::TlsConfig;
 use tokio::task::JoinHandle;
+
+use crate::reader::SnapshotReader;
 
 /// How long the hold lasts without renewal, for example after reparo is killed.
 const KEEP_FOR: Duration = Duration::from_secs(600);
@@ -14,14 +15,14 @@ const PD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A guard that keeps TiKV from garbage-collecting the row versions that exist now.
 #[derive(Debug)]
-pub(crate) struct KeptVersions {
+pub struct KeptVersions {
     /// None: the server is not TiDB, or its PD does not answer.
     renewal: Option<JoinHandle<()>>,
 }
 
 impl KeptVersions {
     /// Asks the PD of the server's cluster to keep old versions. If this fails, logs a warning.
-    pub(crate) async fn of(reader: &mut SnapshotReader, tls: &TlsConfig) -> Self {
+    pub async fn of(reader: &mut SnapshotReader, tls: &TlsConfig) -> Self {
         if !reader.is_tidb() {
             return KeptVersions { renewal: None };
         }

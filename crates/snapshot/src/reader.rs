@@ -6,15 +6,14 @@ use binlog_catalog::{Row, TableRef, Value, tp};
 use binlog_database::error_class::server_code;
 use binlog_database::names::{backtick, mysql_table};
 use binlog_database::{DbKind, MySqlDestination, describe, literal, opening};
+use binlog_sink::{RowPattern, row_counts};
 use binlog_types::CommitTs;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use sqlx::mysql::{MySqlConnection, MySqlRow};
 use sqlx::{AssertSqlSafe, Connection as _, Row as _};
 
-use crate::Error;
-use crate::sql::layout::Layout;
-use crate::sql::pattern::{self, RowPattern};
+use crate::error::Error;
 
 /// Errors of TiDB: the snapshot is older than the safe point of GC, or GC passed it while the statement ran.
 const TOO_OLD: [u32; 2] = [8055, 9006];
@@ -48,8 +47,9 @@ impl SnapshotReader {
     /// If the server cannot be reached, or refuses the session.
     pub async fn connect(server: &MySqlDestination) -> Result<Self, Error> {
         let connected = opening::open(server, None).await;
-        let (connection, _) = connected
-            .map_err(|source| binlog_database::Error::Connect { destination: server.to_string(), source })?;
+        let (connection, _) = connected.map_err(|source| {
+            Error::live(binlog_database::Error::Connect { destination: server.to_string(), source })
+        })?;
         let mut reader = SnapshotReader { connection, kind: DbKind::MySql, position: None };
         let version = reader.fetch(&format!("SELECT {}", binlog_database::VERSION)).await?;
         reader.kind = DbKind::of_version(&first_text(version).unwrap_or_default());
@@ -89,7 +89,7 @@ impl SnapshotReader {
                 self.position = Some(position);
                 Ok(true)
             }
-            Err(Error::Database(error))
+            Err(Error::Live(binlog_sink::Error::Database(error)))
                 if server_code(error.cause()).is_some_and(|code| TOO_OLD.contains(&code)) =>
             {
                 Ok(false)
@@ -232,7 +232,7 @@ impl SnapshotReader {
     /// If the table cannot be read.
     pub async fn count_equal(&mut self, table: &TableRef, rows: &[&Row]) -> Result<u64, Error> {
         let patterns: Vec<RowPattern<'_>> = rows.iter().map(|row| RowPattern::from(*row)).collect();
-        let sql = pattern::count_any_query(&Layout::new(table).with_kind(self.kind), &patterns);
+        let sql = row_counts::count_any_query(table, self.kind, &patterns);
         let count = first_text(self.fetch(&sql).await?).and_then(|text| text.parse().ok());
         count.ok_or_else(|| with_statement(&sql)(sqlx::Error::RowNotFound))
     }
@@ -242,7 +242,7 @@ impl SnapshotReader {
     /// # Errors
     /// If the table cannot be read.
     pub async fn count_by_key(&mut self, table: &TableRef, rows: &[&Row]) -> Result<u64, Error> {
-        let keys = pattern::only_keys(&table.table, rows);
+        let keys = row_counts::only_keys(&table.table, rows);
         self.count_equal(table, &keys.iter().collect::<Vec<_>>()).await
     }
 
@@ -252,8 +252,8 @@ impl SnapshotReader {
     /// If the table cannot be read.
     pub async fn count_copies(&mut self, table: &TableRef, rows: &[&Row]) -> Result<Vec<u64>, Error> {
         let patterns: Vec<RowPattern<'_>> = rows.iter().map(|row| RowPattern::from(*row)).collect();
-        let sql = pattern::count_copies_query(&Layout::new(table).with_kind(self.kind), &patterns);
-        Ok(pattern::copy_counts(rows.len(), self.fetch(&sql).await?))
+        let sql = row_counts::count_copies_query(table, self.kind, &patterns);
+        Ok(row_counts::copy_counts(rows.len(), self.fetch(&sql).await?))
     }
 
     /// Returns the addresses of the cluster's PD servers. Empty: the server is not TiDB, or does not report them.
@@ -316,7 +316,7 @@ impl SnapshotReader {
 }
 
 fn with_statement(sql: &str) -> impl Fn(sqlx::Error) -> Error {
-    move |source| binlog_database::Error::in_statement(sql)(source).into()
+    move |source| Error::live(binlog_database::Error::in_statement(sql)(source))
 }
 
 fn first_text(rows: Vec<Vec<Option<String>>>) -> Option<String> {
@@ -363,9 +363,11 @@ impl SnapshotRows<'_> {
             };
             *value = Some(match text {
                 None => Value::Null,
-                Some(text) => Value::from_text(&text, column).map_err(|source| Error::UnreadableValue {
-                    table: format!("{}.{}", self.table.schema, definition.name),
-                    source: Box::new(source),
+                Some(text) => Value::from_text(&text, column).map_err(|source| {
+                    Error::Live(binlog_sink::Error::UnreadableValue {
+                        table: format!("{}.{}", self.table.schema, definition.name),
+                        source: Box::new(source),
+                    })
                 })?,
             });
         }

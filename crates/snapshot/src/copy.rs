@@ -8,18 +8,18 @@ use binlog_catalog::{
     ChangeKind, Chunk, Ddl, Event, Row, RowChange, SchemaChange, Table, TableRef, Transaction,
 };
 use binlog_changes::codec::row_size;
+use binlog_cli::time_left;
 use binlog_database::{Destination, Session, StatementOutcome};
-use binlog_sink::{Error as SinkError, GuardedChange, Sink, SinkOptions, SinkQueue, SnapshotReader};
+use binlog_sink::{Error as SinkError, GuardedChange, Sink, SinkOptions, SinkQueue};
 use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, TableId};
 use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
 
-use super::changes::LaterChanges;
-use super::definition::copy_statement;
-use super::settings::TableCopySettings;
-use super::source_table::SourceTable;
+use crate::definition::copy_statement;
 use crate::error::Error;
-use crate::restore::table::RestoreTable;
+use crate::new_name::NewName;
+use crate::reader::SnapshotReader;
+use crate::source_table::SourceTable;
 
 const INCOMPLETE_PREFIX: &str = "_reparo_incomplete_";
 const MAX_NAME_CHARS: usize = 64;
@@ -37,12 +37,24 @@ struct TableCopy {
     rows: u64,
 }
 
-/// Writes the copies.
-pub(super) struct CopyWriter {
+/// Where the copies go.
+pub struct CopyTarget<'a> {
+    /// The database.
+    pub destination: &'a Destination,
+    /// The databases that get another name there.
+    pub new_name: NewName<'a>,
+    /// Connections that write in parallel.
+    pub workers: usize,
+    /// Rows in one statement.
+    pub batch_rows: usize,
+}
+
+/// Writes the copies. The caller must keep other writers of copies out of the destination.
+pub struct CopyWriter {
     session: Session,
     queue: SinkQueue<CommitTs, ()>,
-    /// Locks the destination against other restores.
-    lock: RestoreTable,
+    /// Changes that wait for a full batch, and their size.
+    pending: (Vec<RowChange>, usize),
     copies: Vec<TableCopy>,
     next_commit_ts: CommitTs,
     started_at: Instant,
@@ -55,9 +67,9 @@ fn destination_error(source: impl Into<SinkError>) -> Error {
     Error::CopyFailed { source: source.into() }
 }
 
-fn copy_schema<'a>(settings: &'a TableCopySettings, source: &'a SourceTable) -> &'a Arc<str> {
+fn copy_schema(target: &CopyTarget<'_>, source: &SourceTable) -> Arc<str> {
     let schema = &source.definition.schema;
-    settings.range.renames.new_name(schema).unwrap_or(schema)
+    (target.new_name)(schema).unwrap_or_else(|| Arc::clone(schema))
 }
 
 /// Returns the names of the copies, as `db.table`. Writes nothing.
@@ -65,18 +77,15 @@ fn copy_schema<'a>(settings: &'a TableCopySettings, source: &'a SourceTable) -> 
 /// # Errors
 /// [`Error::CopyExists`] if the destination already has a table with one of these names. That table may be the live
 /// table itself.
-pub(super) async fn copy_names(
-    settings: &TableCopySettings,
-    tables: &[SourceTable],
-) -> Result<Vec<String>, Error> {
-    let is_new_file = matches!(&settings.destination, Destination::Sqlite(path) if !path.exists());
+pub async fn copy_names(target: &CopyTarget<'_>, tables: &[SourceTable]) -> Result<Vec<String>, Error> {
+    let is_new_file = matches!(target.destination, Destination::Sqlite(path) if !path.exists());
     let mut session = match is_new_file {
         true => None,
-        false => Some(Session::open(&settings.destination).await.map_err(destination_error)?),
+        false => Some(Session::open(target.destination).await.map_err(destination_error)?),
     };
     let mut names = Vec::new();
     for source in tables {
-        let (schema, table) = (copy_schema(settings, source), &source.definition.table.name);
+        let (schema, table) = (&copy_schema(target, source), &source.definition.table.name);
         if let Some(session) = &mut session
             && session.has_table(schema, table).await.map_err(destination_error)?
         {
@@ -92,14 +101,13 @@ pub(super) async fn copy_names(
 
 impl CopyWriter {
     /// Creates the empty copies. First drops any incomplete copies left by an interrupted run.
-    pub(super) async fn start(settings: &TableCopySettings, tables: &[SourceTable]) -> Result<Self, Error> {
-        let destination = &settings.destination;
-        let lock = RestoreTable::open(destination).await?;
+    pub async fn start(target: &CopyTarget<'_>, tables: &[SourceTable]) -> Result<Self, Error> {
+        let destination = target.destination;
         let mut session = Session::open(destination).await.map_err(destination_error)?;
         let mut copies = Vec::new();
         for (number, source) in (1..).zip(tables) {
             let definition = &source.definition;
-            let schema = copy_schema(settings, source);
+            let schema = &copy_schema(target, source);
             let with_name = |name: String| {
                 let table = Table { id: TableId(number), name, ..(*definition.table).clone() };
                 TableRef { schema: Arc::clone(schema), table: Arc::new(table) }
@@ -126,8 +134,8 @@ impl CopyWriter {
             copies.push(TableCopy { source: definition.clone(), incomplete, complete, rows: 0 });
         }
         let options = SinkOptions {
-            workers: settings.workers,
-            batch_rows: settings.batch_rows,
+            workers: target.workers,
+            batch_rows: target.batch_rows,
             keep_checkpoint: false,
             ..SinkOptions::default()
         };
@@ -136,7 +144,7 @@ impl CopyWriter {
         let mut writer = CopyWriter {
             session,
             queue: SinkQueue::new(sink, CommitTs::ZERO),
-            lock,
+            pending: Default::default(),
             copies,
             next_commit_ts: CommitTs::new(1),
             started_at: now,
@@ -153,7 +161,7 @@ impl CopyWriter {
     }
 
     /// Copies all rows of a table.
-    pub(super) async fn copy_rows(
+    pub async fn copy_rows(
         &mut self,
         source: &SourceTable,
         reader: &mut SnapshotReader,
@@ -161,17 +169,13 @@ impl CopyWriter {
         let Some(copy) = self.copy_of(&source.definition) else { return Ok(()) };
         let table = copy.incomplete.clone();
         let mut rows = reader.rows(&source.definition);
-        let (mut changes, mut bytes, mut row_count) = (Vec::new(), 0, 0);
-        while let Some(row) = rows.next().await.map_err(Error::live_database)? {
-            bytes += row_size(&row);
-            changes.push(RowChange { table: table.clone(), kind: ChangeKind::Insert(row) });
+        let mut row_count = 0;
+        while let Some(row) = rows.next().await? {
             row_count += 1;
-            if changes.len() >= MAX_BATCH_ROWS || bytes >= MAX_BATCH_BYTES {
-                bytes = 0;
-                self.submit(std::mem::take(&mut changes)).await?;
-            }
+            self.push(row_size(&row), RowChange { table: table.clone(), kind: ChangeKind::Insert(row) })
+                .await?;
         }
-        self.submit(changes).await?;
+        self.submit().await?;
         if let Some(copy) = self.copy_of(&source.definition) {
             copy.rows = row_count;
         }
@@ -186,54 +190,41 @@ impl CopyWriter {
         self.copies.iter_mut().find(is_source)
     }
 
-    /// Undoes `later_changes` in the copies.
-    pub(super) async fn take_back(&mut self, later_changes: LaterChanges) -> Result<(), Error> {
-        self.finish_rows().await?;
-        if later_changes.count() > 0 {
-            tracing::info!("taking {} later row changes back in the copy", later_changes.count());
-        }
-        let mut chunks = later_changes.into_chunks();
-        let (mut pending, mut bytes): (Vec<RowChange>, _) = (Vec::new(), 0);
-        while let Some(chunk) = chunks.next().await {
-            let Some(definition) = chunk.first().map(|change| change.table.clone()) else { continue };
-            let Some(copy) = self.copy_of(&definition) else { continue };
-            // The changes refer to the source table. Redirect them to the incomplete copy.
-            let name = copy.incomplete.table.name.clone();
-            let table = Table { name, ..(*definition.table).clone() };
-            let table = TableRef { schema: copy.incomplete.schema.clone(), table: Arc::new(table) };
-            for change in &chunk {
-                match (&change.expected, &change.wanted) {
-                    (None, Some(_)) => copy.rows += change.copies,
-                    (Some(_), None) => copy.rows = copy.rows.saturating_sub(change.copies),
-                    _ => {}
-                }
-            }
-            for GuardedChange { expected, wanted, copies, .. } in chunk {
-                let row_bytes = expected.iter().chain(&wanted).map(row_size).sum::<usize>();
-                let Some(kind) = change_kind(expected, wanted) else { continue };
-                let is_delete = |kind: &ChangeKind| matches!(kind, ChangeKind::Delete(_));
-                for _ in 0..copies {
-                    // Submit the deletes first, because they free unique values that the following changes need.
-                    let ends_deletes =
-                        pending.last().is_some_and(|last| is_delete(&last.kind)) && !is_delete(&kind);
-                    if pending.len() >= MAX_BATCH_ROWS || bytes >= MAX_BATCH_BYTES || ends_deletes {
-                        bytes = 0;
-                        self.submit(std::mem::take(&mut pending)).await?;
-                    }
-                    bytes += row_bytes;
-                    pending.push(RowChange { table: table.clone(), kind: kind.clone() });
-                }
+    /// Applies changes of one table to its copy. Call [`CopyWriter::finish_rows`] before the first ones, and give all
+    /// deletes first.
+    pub async fn take_back(&mut self, changes: Vec<GuardedChange>) -> Result<(), Error> {
+        let Some(definition) = changes.first().map(|change| change.table.clone()) else { return Ok(()) };
+        let Some(copy) = self.copy_of(&definition) else { return Ok(()) };
+        // The changes refer to the source table. Redirect them to the incomplete copy.
+        let table = Table { name: copy.incomplete.table.name.clone(), ..(*definition.table).clone() };
+        let table = TableRef { schema: copy.incomplete.schema.clone(), table: Arc::new(table) };
+        for change in &changes {
+            match (&change.expected, &change.wanted) {
+                (None, Some(_)) => copy.rows += change.copies,
+                (Some(_), None) => copy.rows = copy.rows.saturating_sub(change.copies),
+                _ => {}
             }
         }
-        self.submit(pending).await?;
-        chunks.finish().await
+        for GuardedChange { expected, wanted, copies, .. } in changes {
+            let bytes = expected.iter().chain(&wanted).map(row_size).sum::<usize>();
+            let Some(kind) = change_kind(expected, wanted) else { continue };
+            let is_delete = |kind: &ChangeKind| matches!(kind, ChangeKind::Delete(_));
+            // Submit the deletes first, because they free unique values that the following changes need.
+            if self.pending.0.last().is_some_and(|last| is_delete(&last.kind)) && !is_delete(&kind) {
+                self.submit().await?;
+            }
+            for _ in 0..copies {
+                self.push(bytes, RowChange { table: table.clone(), kind: kind.clone() }).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Verifies the row counts of the copies, and renames them to their final names. Returns the counts.
     ///
     /// # Errors
     /// [`Error::CopyIncomplete`] if a copy does not have all rows.
-    pub(super) async fn finish(mut self) -> Result<Vec<u64>, Error> {
+    pub async fn finish(mut self) -> Result<Vec<u64>, Error> {
         self.finish_rows().await?;
         for TableCopy { incomplete, complete, rows, .. } in &self.copies {
             let name = self.session.quoted_table_name(&incomplete.schema, &incomplete.table.name);
@@ -256,7 +247,6 @@ impl CopyWriter {
         }
         self.queue.sink.close().await.map_err(destination_error)?;
         self.session.close().await;
-        self.lock.close().await;
         Ok(self.copies.into_iter().map(|copy| copy.rows).collect())
     }
 
@@ -281,8 +271,19 @@ impl CopyWriter {
         }
     }
 
-    /// Submits rows to the sink without waiting for them to be durable. Waits while the sink is full.
-    async fn submit(&mut self, changes: Vec<RowChange>) -> Result<(), Error> {
+    async fn push(&mut self, bytes: usize, change: RowChange) -> Result<(), Error> {
+        self.pending.0.push(change);
+        self.pending.1 += bytes;
+        if self.pending.0.len() >= MAX_BATCH_ROWS || self.pending.1 >= MAX_BATCH_BYTES {
+            self.submit().await
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Submits the pending changes, without waiting for them to be durable. Waits while the sink is full.
+    async fn submit(&mut self) -> Result<(), Error> {
+        let (changes, _) = std::mem::take(&mut self.pending);
         if changes.is_empty() {
             return Ok(());
         }
@@ -299,7 +300,6 @@ impl CopyWriter {
         self.queue.submit(vec![event], commit_ts, ()).await.map_err(destination_error)?;
         if self.logged_at.elapsed() >= LOG_INTERVAL {
             self.logged_at = Instant::now();
-            self.lock.keep_lock().await?;
             self.log_progress();
         }
         Ok(())
@@ -312,17 +312,14 @@ impl CopyWriter {
     }
 
     fn log_progress(&self) {
-        let seconds_per_row = self.started_at.elapsed().as_secs_f64() / self.written_rows.max(1) as f64;
-        let rows_left = self.expected_rows.saturating_sub(self.written_rows);
-        let seconds_left = rows_left as f64 * seconds_per_row;
-        tracing::info!(
-            "{} of about {} rows are written, about {seconds_left:.0} s left",
-            self.written_rows,
-            self.expected_rows.max(self.written_rows)
-        );
+        let (written, expected) = (self.written_rows, self.expected_rows.max(self.written_rows));
+        let left = time_left(self.started_at.elapsed(), written, expected);
+        tracing::info!("{written} of about {expected} rows are written{left}");
     }
 
-    async fn finish_rows(&mut self) -> Result<(), Error> {
+    /// Waits until all rows so far are durable.
+    pub async fn finish_rows(&mut self) -> Result<(), Error> {
+        self.submit().await?;
         self.queue.wait_until(0).await.map(drop).map_err(destination_error)
     }
 

@@ -9,7 +9,22 @@ use binlog_database::{Destination, OwnTable, Session};
 use binlog_formats::backup::TableName;
 
 use crate::error::Error;
-use crate::own_tables::LOAD_TABLES;
+
+/// The schema of everything that reparo keeps in a destination.
+pub const SCHEMA: &str = "tidb_binlog_reparo";
+
+/// The state of the last load, its complete files, and its committed batches.
+pub const LOAD_TABLES: [OwnTable; 3] = [
+    OwnTable::new(SCHEMA, "load", "id INT PRIMARY KEY, identity MEDIUMTEXT NOT NULL, complete INT NOT NULL"),
+    OwnTable::new(SCHEMA, "load_files", "file INT PRIMARY KEY, row_count BIGINT NOT NULL")
+        .with_options("ENGINE=InnoDB"),
+    OwnTable::new(
+        SCHEMA,
+        "load_batches",
+        "file INT, batch BIGINT, row_count BIGINT NOT NULL, PRIMARY KEY (file, batch)",
+    )
+    .with_options("ENGINE=InnoDB"),
+];
 
 const STATE: OwnTable = LOAD_TABLES[0];
 const FILES: OwnTable = LOAD_TABLES[1];
@@ -17,10 +32,11 @@ const BATCHES: OwnTable = LOAD_TABLES[2];
 
 /// The saved state of the last load.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct LoadRow {
+pub struct LoadRow {
     /// Identifies the backup and the selected tables. Only a command with the same identity resumes the load.
-    pub(super) identity: String,
-    pub(super) is_complete: bool,
+    pub identity: String,
+    /// All rows are loaded and counted.
+    pub is_complete: bool,
 }
 
 /// The files and batches that are already loaded.
@@ -34,22 +50,23 @@ pub(super) struct LoadedParts {
 
 /// A connection for reading and writing the progress tables.
 #[derive(Debug)]
-pub(super) struct LoadTable {
-    pub(super) session: Session,
+pub struct LoadTable {
+    /// For other questions to the destination.
+    pub session: Session,
 }
 
 fn table_error(source: impl Into<binlog_sink::Error>) -> Error {
-    Error::RestoreTable { source: source.into() }
+    Error::OwnTable { source: source.into() }
 }
 
 impl LoadTable {
     /// Connects, without creating tables or taking locks.
-    pub(super) async fn connect(destination: &Destination) -> Result<Self, Error> {
+    pub async fn connect(destination: &Destination) -> Result<Self, Error> {
         Ok(LoadTable { session: Session::open(destination).await.map_err(table_error)? })
     }
 
     /// Reads the last load. None: there was none, or the restore after it is complete.
-    pub(super) async fn read(&mut self) -> Result<Option<LoadRow>, Error> {
+    pub async fn read(&mut self) -> Result<Option<LoadRow>, Error> {
         let rows = STATE.select(&mut self.session, "identity, complete", "").await.map_err(table_error)?;
         Ok(rows.first().map(|row| match row.as_slice() {
             [Some(identity), complete] => {
@@ -61,7 +78,7 @@ impl LoadTable {
     }
 
     /// Records the start of a load. Deletes the progress of earlier loads.
-    pub(super) async fn save_start(&mut self, identity: &str) -> Result<(), Error> {
+    pub async fn save_start(&mut self, identity: &str) -> Result<(), Error> {
         self.delete().await?;
         for table in [FILES, BATCHES, STATE] {
             table.create(&mut self.session).await.map_err(table_error)?;
@@ -78,7 +95,7 @@ impl LoadTable {
 
     /// Deletes the load's progress once the subsequent restore has finished. Later runs decide based on which tables
     /// exist.
-    pub(super) async fn forget(&mut self) -> Result<(), Error> {
+    pub async fn forget(&mut self) -> Result<(), Error> {
         let has_state = STATE.exists(&mut self.session).await.map_err(table_error)?;
         if has_state { self.delete().await } else { Ok(()) }
     }
@@ -114,11 +131,11 @@ impl LoadTable {
             _ => None,
         });
         let numbers: Option<Vec<_>> = numbers.collect();
-        numbers.ok_or_else(|| Error::RestoreTableUnreadable { row: format!("the result of {sql}") })
+        numbers.ok_or_else(|| Error::OwnTableUnreadable { row: format!("the result of {sql}") })
     }
 
     /// Returns the tables of the destination in these databases, as `db.table` in lower case.
-    pub(super) async fn existing_tables(&mut self, databases: &[String]) -> Result<BTreeSet<String>, Error> {
+    pub async fn existing_tables(&mut self, databases: &[String]) -> Result<BTreeSet<String>, Error> {
         let databases: BTreeSet<String> = databases.iter().map(|database| database.to_lowercase()).collect();
         let sql = "SELECT table_schema, table_name FROM information_schema.tables WHERE table_schema NOT IN ('information_schema', 'performance_schema')";
         let rows = self.session.fetch_texts(sql).await.map_err(table_error)?;
@@ -152,13 +169,14 @@ impl LoadTable {
     }
 
     /// Whether a table has no rows.
-    pub(super) async fn is_empty(&mut self, schema: &str, table: &str) -> Result<bool, Error> {
+    pub async fn is_empty(&mut self, schema: &str, table: &str) -> Result<bool, Error> {
         let name = self.session.quoted_table_name(schema, table);
         let rows = self.session.fetch_texts(&format!("SELECT 1 FROM {name} LIMIT 1")).await;
         Ok(rows.map_err(table_error)?.is_empty())
     }
 
-    pub(super) async fn close(self) {
+    /// Closes the connection.
+    pub async fn close(self) {
         self.session.close().await;
     }
 }

@@ -7,30 +7,30 @@ use binlog_catalog::ddl::rename_databases;
 use binlog_catalog::sql::{backtick, tokens};
 use binlog_database::Destination;
 use binlog_formats::backup::OtherObject;
-use binlog_sink::{Doubts, TableMapper};
+use binlog_sink::{Doubts, MapperError, TableMapper};
 use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs};
 
-use super::decision::TableToLoad;
 use super::selection::SelectedBackup;
 use super::sequence_defaults::without_missing;
 use crate::error::Error;
-use crate::restore::settings::RestoreSettings;
+use crate::new_name::{NewName, renamed};
 
 /// Creates schema objects in the destination, adapting the statements to that server.
 pub(super) struct SchemaWriter<'a> {
-    settings: &'a RestoreSettings,
+    new_name: NewName<'a>,
     mapper: TableMapper,
     omissions: Doubts,
 }
 
 impl<'a> SchemaWriter<'a> {
     pub(super) async fn open(
-        settings: &'a RestoreSettings,
         destination: &Destination,
+        compares_bytes: bool,
+        new_name: NewName<'a>,
         omissions: Doubts,
     ) -> Result<Self, Error> {
-        let mapper = TableMapper::open(destination, settings.source_compares_bytes().await?).await?;
-        Ok(SchemaWriter { settings, mapper: mapper.with_doubts(omissions.clone()), omissions })
+        let mapper = TableMapper::open(destination, compares_bytes).await?;
+        Ok(SchemaWriter { new_name, mapper: mapper.with_doubts(omissions.clone()), omissions })
     }
 
     /// Creates the databases, the sequences, and all tables that are not in `existing_tables`.
@@ -40,10 +40,8 @@ impl<'a> SchemaWriter<'a> {
         existing_databases: &BTreeSet<String>,
         existing_tables: &BTreeSet<String>,
     ) -> Result<(), Error> {
-        let settings = self.settings;
-        let renames = &settings.range.renames;
         for database in &backup.files.databases {
-            let new_name = renames.new_name(&database.name).map_or(&*database.name, |new| &**new);
+            let new_name = renamed(self.new_name, &database.name);
             if existing_databases.contains(&new_name.to_lowercase()) {
                 continue;
             }
@@ -55,8 +53,8 @@ impl<'a> SchemaWriter<'a> {
         }
         let sequences = self.create_sequences(backup).await?;
         for table in &backup.files.tables {
-            let target = TableToLoad::new(&table.database, &table.name, None, renames);
-            if existing_tables.contains(&target.lowercase_name()) {
+            let target = format!("{}.{}", renamed(self.new_name, &table.database), table.name);
+            if existing_tables.contains(&target.to_lowercase()) {
                 continue;
             }
             let name = format!("{}.{}", table.database, table.name);
@@ -75,12 +73,7 @@ impl<'a> SchemaWriter<'a> {
     async fn create_sequences(&mut self, backup: &SelectedBackup) -> Result<HashSet<String>, Error> {
         let mut created = HashSet::new();
         for object in backup.files.other_objects.iter().filter(|object| object.is_sequence) {
-            let database = self
-                .settings
-                .range
-                .renames
-                .new_name(&object.database)
-                .map_or(&*object.database, |new| &**new);
+            let database = &renamed(self.new_name, &object.database);
             let (name, failed) = (
                 format!("{}.{}", backtick(database), backtick(&object.name)),
                 |source: binlog_database::Error| Error::LoadFailed {
@@ -133,10 +126,9 @@ impl<'a> SchemaWriter<'a> {
         self.omissions.add_omission(text);
     }
 
-    /// Runs a CREATE statement, after applying `-rename` to its database names.
+    /// Runs a CREATE statement, with the new names of its databases.
     async fn run(&mut self, object: &str, database: &str, statement: String) -> Result<(), Error> {
-        let new_name =
-            |name: &str| self.settings.range.renames.new_name(name).map(|new_name| new_name.to_string());
+        let new_name = |name: &str| (self.new_name)(name).map(|new_name| new_name.to_string());
         let ddl = Ddl {
             start_ts: StartTs::new(0),
             commit_ts: CommitTs::ZERO,
@@ -150,12 +142,14 @@ impl<'a> SchemaWriter<'a> {
             changes: Vec::new(),
             early_index_drop: false,
         };
-        match self.mapper.run_ddl(&ddl, false).await.map_err(Error::from) {
-            Err(Error::DdlFailed { statement, why, .. }) => {
+        match self.mapper.run_ddl(&ddl, false).await {
+            Err(MapperError::DdlFailed { statement, why, .. }) => {
                 Err(Error::NotCreated { object: object.to_owned(), why, statement })
             }
-            Err(Error::Sink { source, .. }) => Err(Error::LoadFailed { object: object.to_owned(), source }),
-            result => result,
+            Err(MapperError::Sink { source, .. }) => {
+                Err(Error::LoadFailed { object: object.to_owned(), source })
+            }
+            result => Ok(result?),
         }
     }
 

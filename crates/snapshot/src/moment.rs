@@ -5,19 +5,19 @@
 
 use binlog_catalog::TableFilter;
 use binlog_catalog::meta::JobStep;
-use binlog_sink::SnapshotReader;
 use binlog_types::{CommitTs, local_time};
 
 use crate::error::Error;
+use crate::reader::SnapshotReader;
 
 /// Pins `reader` to `moment`. If a DDL was dropping parts of the selected tables then, takes the last moment before that.
 /// Returns the chosen moment, or None if TiDB no longer has its rows.
-pub(super) async fn read_at(
+pub async fn read_before_drops(
     reader: &mut SnapshotReader,
     moment: CommitTs,
     selected: &TableFilter,
 ) -> Result<Option<CommitTs>, Error> {
-    if !reader.read_at(moment).await.map_err(Error::live_database)? {
+    if !reader.read_at(moment).await? {
         return Ok(None);
     }
     let jobs = match dropping_jobs(reader, selected).await {
@@ -31,11 +31,9 @@ pub(super) async fn read_at(
     let (mut whole, mut hidden) = (job.start_ts().raw(), moment.raw());
     while whole + 1 < hidden {
         let middle = whole.midpoint(hidden);
-        let is_readable = reader.read_at(CommitTs::new(middle)).await.map_err(Error::live_database)?;
+        let is_readable = reader.read_at(CommitTs::new(middle)).await?;
         let is_same = |other: &JobStep| jobs.iter().any(|job| job.id == other.id);
-        if is_readable
-            && dropping_jobs(reader, selected).await.map_err(Error::live_database)?.iter().any(is_same)
-        {
+        if is_readable && dropping_jobs(reader, selected).await?.iter().any(is_same) {
             hidden = middle;
         } else {
             whole = middle;
@@ -47,13 +45,10 @@ pub(super) async fn read_at(
         local_time(moment.ts()),
         local_time(earlier.ts())
     );
-    Ok(reader.read_at(earlier).await.map_err(Error::live_database)?.then_some(earlier))
+    Ok(reader.read_at(earlier).await?.then_some(earlier))
 }
 
-async fn dropping_jobs(
-    reader: &mut SnapshotReader,
-    selected: &TableFilter,
-) -> Result<Vec<JobStep>, binlog_sink::Error> {
+async fn dropping_jobs(reader: &mut SnapshotReader, selected: &TableFilter) -> Result<Vec<JobStep>, Error> {
     let jobs =
         reader.running_ddl_jobs().await?.into_iter().filter_map(|json| JobStep::parse(json.into()).ok());
     Ok(jobs.filter(|job| job.hides_data_of(selected)).collect())

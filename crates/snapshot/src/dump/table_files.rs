@@ -5,6 +5,7 @@ use std::io::{self, Write as _};
 use binlog_bucket::{Location, NewFile};
 use binlog_catalog::sql::backtick;
 use binlog_catalog::{Column, TableRef, tp};
+use binlog_database::literal;
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 use tokio::runtime::{Handle, RuntimeFlavor};
@@ -22,17 +23,21 @@ const HEADER: &str = "/*!40014 SET FOREIGN_KEY_CHECKS=0*/;\n/*!40101 SET NAMES u
 
 /// An element of `tables` in `checksums.json`.
 #[derive(Debug, Serialize)]
-pub(super) struct BackedUpTable {
+pub struct BackedUpTable {
     pub(super) db: String,
     pub(super) table: String,
-    pub(super) rows: u64,
-    pub(super) files: Vec<FileChecksum>,
+    /// The number of rows.
+    pub rows: u64,
+    /// The files with these rows.
+    pub files: Vec<FileChecksum>,
 }
 
+/// A file, as `checksums.json` lists it.
 #[derive(Debug, Serialize)]
-pub(super) struct FileChecksum {
+pub struct FileChecksum {
     name: String,
-    pub(super) bytes: u64,
+    /// Its size.
+    pub bytes: u64,
     sha256: String,
 }
 
@@ -192,23 +197,11 @@ fn push_value(out: &mut Vec<u8>, value: Option<&[u8]>, column: &Column) {
         return out.extend_from_slice(value);
     }
     let is_binary = ty.is_bytes() || matches!(ty.tp, tp::BIT | tp::GEOMETRY);
-    if is_binary || std::str::from_utf8(value).is_err() {
+    let Some(text) = std::str::from_utf8(value).ok().filter(|_| !is_binary) else {
         out.extend_from_slice(b"x'");
         let digit = |digit: u8| if digit < 10 { b'0' + digit } else { b'A' + digit - 10 };
         out.extend(value.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]));
         return out.push(b'\'');
-    }
-    out.push(b'\'');
-    for byte in value {
-        match byte {
-            b'\'' => out.extend_from_slice(b"\\'"),
-            b'\\' => out.extend_from_slice(b"\\\\"),
-            0 => out.extend_from_slice(b"\\0"),
-            b'\n' => out.extend_from_slice(b"\\n"),
-            b'\r' => out.extend_from_slice(b"\\r"),
-            0x1a => out.extend_from_slice(b"\\Z"),
-            byte => out.push(*byte),
-        }
-    }
-    out.push(b'\'');
+    };
+    out.extend_from_slice(literal::text(text).as_bytes());
 }

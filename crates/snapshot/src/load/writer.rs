@@ -66,9 +66,8 @@ impl BatchWriter {
         tables: Arc<Vec<TableName>>,
         committed: Arc<CommittedFiles>,
     ) -> Result<Self, Error> {
-        let session = Session::open(destination)
-            .await
-            .map_err(|source| Error::RestoreTable { source: source.into() })?;
+        let session =
+            Session::open(destination).await.map_err(|source| Error::OwnTable { source: source.into() })?;
         Ok(BatchWriter { session, tables, committed })
     }
 
@@ -93,7 +92,7 @@ impl BatchWriter {
             if let Some(rows) = complete_rows {
                 let sql = save_file_sql(&self.session, file, rows);
                 let saved = self.session.execute_with_retry(&sql).await;
-                saved.map_err(|source| Error::RestoreTable { source: source.into() })?;
+                saved.map_err(|source| Error::OwnTable { source: source.into() })?;
             }
         }
         self.session.close().await;
@@ -142,7 +141,6 @@ mod tests {
 
     use super::*;
     use crate::load::table::LoadTable;
-    use crate::restore::table::RestoreTable;
 
     #[tokio::test]
     async fn a_batch_that_a_lost_connection_has_committed_is_not_repeated() {
@@ -154,7 +152,6 @@ mod tests {
             user: "root".to_owned(),
             ..MySqlDestination::default()
         });
-        RestoreTable::open(&destination).await.unwrap().close().await;
         LoadTable::connect(&destination).await.unwrap().save_start("x").await.unwrap();
         let tables = Arc::new(vec![("d".to_owned(), "t".to_owned())]);
         let mut writer = BatchWriter::open(&destination, tables, Arc::default()).await.unwrap();

@@ -3,10 +3,13 @@
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
+use binlog_catalog::TableFilter;
 use binlog_catalog::sql::tokens;
 use binlog_formats::backup::{BackupFiles, BackupTable, BatchReader, DataFile, DumpForm};
-use binlog_range::RangeSettings;
+use binlog_types::ByteSize;
 use sha2::{Digest as _, Sha256};
 
 use crate::error::Error;
@@ -15,13 +18,15 @@ const UTC: &str = "+00:00";
 
 /// A backup, limited to the tables that the user selected.
 #[derive(Clone, Debug)]
-pub(super) struct SelectedBackup {
-    pub(super) dir: PathBuf,
-    pub(super) files: BackupFiles,
+pub struct SelectedBackup {
+    /// Where the backup is.
+    pub dir: PathBuf,
+    /// The selected part of it.
+    pub files: BackupFiles,
     /// The time zone of the backup's TIMESTAMP values. None: there are no such values.
-    pub(super) time_zone: Option<String>,
+    pub time_zone: Option<String>,
     /// Identifies the selected files, by their names and sizes.
-    pub(super) digest: String,
+    pub digest: String,
 }
 
 impl SelectedBackup {
@@ -29,11 +34,11 @@ impl SelectedBackup {
     ///
     /// # Errors
     /// [`Error::Backup`], and [`Error::UnknownTimeZone`] if the backup has TIMESTAMPs and does not name their zone.
-    pub(super) fn read(dir: &Path, range: &RangeSettings, time_zone: &str) -> Result<Self, Error> {
+    pub fn read(dir: &Path, selected: &TableFilter, time_zone: &str) -> Result<Self, Error> {
         let mut files = BackupFiles::read(dir)?;
-        files.databases.retain(|database| range.tables.needs_database(&database.name));
-        files.tables.retain(|table| range.tables.allows(&table.database, &table.name));
-        files.other_objects.retain(|object| range.tables.allows(&object.database, &object.name));
+        files.databases.retain(|database| selected.needs_database(&database.name));
+        files.tables.retain(|table| selected.allows(&table.database, &table.name));
+        files.other_objects.retain(|object| selected.allows(&object.database, &object.name));
         let mut digest = Sha256::new();
         for file in files.tables.iter().flat_map(|table| &table.files) {
             digest.update(format!("{}\0{}\0", file.name(), file.bytes));
@@ -47,12 +52,42 @@ impl SelectedBackup {
     }
 
     /// Returns all data files, each with the index of its table. The order is stable across runs.
-    pub(super) fn data_files(&self) -> Vec<(usize, &DataFile)> {
+    pub fn data_files(&self) -> Vec<(usize, &DataFile)> {
         let tables = self.files.tables.iter().enumerate();
         tables.flat_map(|(index, table)| table.files.iter().map(move |file| (index, file))).collect()
     }
 
-    pub(super) fn bytes(&self) -> u64 {
+    /// Finds out how the backup writes its values, as far as the user has not said so.
+    pub async fn complete_form(self: &Arc<Self>, given: DumpForm) -> Result<DumpForm, Error> {
+        if self.files.has_checksums {
+            return Ok(given);
+        }
+        let backup = Arc::clone(self);
+        let (bytes_read, total) = (Arc::new(AtomicU64::new(0)), ByteSize(backup.bytes()));
+        let counter = Arc::clone(&bytes_read);
+        let (sender, mut result) = tokio::sync::oneshot::channel();
+        // Not a task of the runtime, which would wait for it after a signal.
+        std::thread::spawn(move || {
+            sender.send(given.complete(backup.data_files().into_iter().map(|(_, file)| file), &counter))
+        });
+        loop {
+            let Ok(form) = tokio::time::timeout(Duration::from_secs(5), &mut result).await else {
+                let read = ByteSize(bytes_read.load(Ordering::Relaxed));
+                tracing::info!(
+                    "finding out how the backup writes its values: {read} of {total}. -backup-escapes and -backup-null save this"
+                );
+                continue;
+            };
+            let form = form.map_err(|_| Error::Panicked)??;
+            if form.has_escapes == Some(false) {
+                tracing::info!("the backup has no escapes, as with Dumpling's --escape-backslash=false");
+            }
+            return Ok(form);
+        }
+    }
+
+    /// The size of all data files.
+    pub fn bytes(&self) -> u64 {
         self.data_files().iter().map(|(_, file)| file.bytes).sum()
     }
 }

@@ -7,15 +7,15 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use binlog_bucket::{Bucket, Listing, Location, WriterLock};
-use binlog_catalog::TableRef;
 use binlog_cli::hostname;
 use binlog_disk::{FileLock, create_dir, rename, sync_dir};
-use binlog_sink::SnapshotReader;
 use binlog_types::{CommitTs, Ts, utc};
 use serde_json::json;
 
 use super::table_files::{BackedUpTable, FileChecksum, blocking, file_name};
 use crate::error::Error;
+use crate::reader::SnapshotReader;
+use crate::source_table::SourceTable;
 
 /// A marker file: the directory is an incomplete backup, which reparo may delete. A running backup holds a lock on this
 /// file.
@@ -23,7 +23,8 @@ const MARKER: &str = "reparo-backup-is-incomplete";
 const METADATA: &str = "metadata";
 const SCHEMA_HEADER: &str = "/*!40014 SET FOREIGN_KEY_CHECKS=0*/;\n/*!40101 SET NAMES utf8mb4*/;\n";
 
-pub(super) struct BackupDirectory {
+/// The directory of a backup that is being written.
+pub struct BackupDirectory {
     location: Location,
     /// The files with the definitions of databases, tables and views.
     definitions: Vec<FileChecksum>,
@@ -52,7 +53,7 @@ fn leftovers(location: &Location) -> Result<Vec<String>, Error> {
 
 impl BackupDirectory {
     /// Fails if the directory already exists.
-    pub(super) fn check_name(location: &Location) -> Result<(), Error> {
+    pub fn check_name(location: &Location) -> Result<(), Error> {
         match location.path() {
             _ if location.bucket().is_some() => leftovers(location).map(drop),
             path if path.exists() => Err(Error::BackupExists { path: path.to_owned() }),
@@ -61,7 +62,7 @@ impl BackupDirectory {
     }
 
     /// Creates the incomplete directory. First deletes any leftover from an interrupted backup.
-    pub(super) fn create(location: &Location) -> Result<Self, Error> {
+    pub fn create(location: &Location) -> Result<Self, Error> {
         match location.bucket() {
             Some(bucket) => blocking(|| Self::create_in_bucket(location, bucket)),
             None => Self::create_local(location.path()),
@@ -99,7 +100,8 @@ impl BackupDirectory {
         Ok(BackupDirectory { location: Location::local(path), definitions: Vec::new(), claim })
     }
 
-    pub(super) fn location(&self) -> &Location {
+    /// Where the files go until the backup is complete.
+    pub fn location(&self) -> &Location {
         &self.location
     }
 
@@ -125,18 +127,16 @@ impl BackupDirectory {
         &mut self,
         reader: &mut SnapshotReader,
         databases: &[String],
-        tables: impl Iterator<Item = &TableRef>,
+        tables: &[SourceTable],
     ) -> Result<(), Error> {
         for database in databases {
-            let statement = reader.create_database_statement(database).await.map_err(Error::live_database)?;
+            let statement = reader.create_database_statement(database).await?;
             self.write_definition(format!("{}-schema-create.sql", file_name(database)), &statement)?;
         }
-        for table in tables {
-            let (schema, name) = (&table.schema, &table.table.name);
-            let statement =
-                reader.create_table_statement(schema, name).await.map_err(Error::live_database)?;
+        for SourceTable { definition, create_statement, .. } in tables {
+            let (schema, name) = (&definition.schema, &definition.table.name);
             let file = format!("{}.{}-schema.sql", file_name(schema), file_name(name));
-            self.write_definition(file, &statement)?;
+            self.write_definition(file, create_statement)?;
         }
         Ok(())
     }
@@ -164,7 +164,7 @@ impl BackupDirectory {
     }
 
     /// Writes the checksums and the metadata, then renames the directory to its final name.
-    pub(super) fn finish(
+    pub fn finish(
         self,
         tables: &[BackedUpTable],
         position: Option<CommitTs>,

@@ -1,0 +1,165 @@
+//! Writes a snapshot into a directory or a bucket, in the format of Dumpling.
+//!
+//! - Several connections read the same snapshot. Each connection reads one table at a time.
+//! - `metadata` has the position of the snapshot in the binlogs. `checksums.json` lists each table's rows and files.
+//! - The directory gets its final name only when the backup is complete.
+
+mod directory;
+mod table_files;
+
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use binlog_bucket::Location;
+use binlog_catalog::{TableFilter, TableRef};
+use binlog_cli::time_left;
+use binlog_database::MySqlDestination;
+use binlog_types::local_time;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use self::table_files::TableFiles;
+use crate::error::Error;
+use crate::reader::SnapshotReader;
+use crate::source_table::SourceTable;
+
+pub use self::directory::BackupDirectory;
+pub use self::table_files::{BackedUpTable, FileChecksum};
+
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
+
+/// What to write into a backup.
+#[derive(Debug)]
+pub struct Dump<'a> {
+    /// The running database. It is only read.
+    pub server: &'a MySqlDestination,
+    /// Selects the databases and the views.
+    pub selected: &'a TableFilter,
+    /// Connections that read in parallel.
+    pub connections: usize,
+}
+
+impl Dump<'_> {
+    /// Writes the definitions and the rows. `reader` has chosen the snapshot.
+    pub async fn write_files(
+        &self,
+        directory: &mut BackupDirectory,
+        mut reader: SnapshotReader,
+        mut tables: Vec<SourceTable>,
+    ) -> Result<Vec<BackedUpTable>, Error> {
+        let position = reader.position();
+        // Include empty databases, because a later binlog may create a table in one.
+        let mut databases = reader.database_names().await?;
+        databases.retain(|database| self.selected.needs_database(database));
+        directory.write_definitions(&mut reader, &databases, &tables).await?;
+        let is_selected = |(schema, name): &(String, String)| self.selected.allows(schema, name);
+        let mut views = reader.view_names().await?;
+        views.retain(is_selected);
+        directory.write_views(&mut reader, &views).await?;
+        for (schema, sequence) in reader.sequence_names().await? {
+            if is_selected(&(schema.clone(), sequence.clone())) {
+                tracing::warn!("the sequence {schema}.{sequence} is not in the backup");
+            }
+        }
+        // Start with the largest tables, so that all connections stay busy until the end.
+        tables.sort_by_key(|table| std::cmp::Reverse(table.size.bytes));
+        let expected_rows = tables.iter().map(|table| table.size.rows).sum();
+        let queue = Arc::new(TableQueue {
+            directory: directory.location().clone(),
+            tables: Mutex::new(tables.into_iter().map(|table| table.definition).collect()),
+            rows: AtomicU64::new(0),
+        });
+        let mut readers = vec![reader];
+        match position {
+            Some(position) => {
+                while readers.len() < self.connections.min(queue.len()) {
+                    let mut reader = SnapshotReader::connect(self.server).await?;
+                    if !reader.read_at(position).await? {
+                        return Err(Error::BackupTooOld { time: local_time(position.ts()) });
+                    }
+                    readers.push(reader);
+                }
+            }
+            None => tracing::warn!(
+                "the server is not TiDB. So one connection reads everything, and the backup does not say where binlogs continue"
+            ),
+        }
+        let mut backed_up_tables = read_all(&queue, readers, expected_rows).await?;
+        backed_up_tables.sort_by(|one, other| (&one.db, &one.table).cmp(&(&other.db, &other.table)));
+        Ok(backed_up_tables)
+    }
+}
+
+/// The tables that no connection has read yet.
+struct TableQueue {
+    directory: Location,
+    tables: Mutex<VecDeque<TableRef>>,
+    /// The number of rows written so far.
+    rows: AtomicU64,
+}
+
+impl TableQueue {
+    fn len(&self) -> usize {
+        self.tables.lock().unwrap_or_else(PoisonError::into_inner).len()
+    }
+
+    fn next(&self) -> Option<TableRef> {
+        self.tables.lock().unwrap_or_else(PoisonError::into_inner).pop_front()
+    }
+}
+
+/// Reads all tables of the queue with several connections.
+async fn read_all(
+    queue: &Arc<TableQueue>,
+    readers: Vec<SnapshotReader>,
+    expected_rows: u64,
+) -> Result<Vec<BackedUpTable>, Error> {
+    let started = Instant::now();
+    let mut connections = JoinSet::new();
+    for mut reader in readers {
+        let queue = Arc::clone(queue);
+        connections.spawn(async move {
+            let mut tables = Vec::new();
+            while let Some(table) = queue.next() {
+                tables.push(read_table(&queue, &mut reader, &table).await?);
+            }
+            reader.close().await;
+            Ok::<_, Error>(tables)
+        });
+    }
+    let mut tables = Vec::new();
+    loop {
+        tokio::select! {
+            result = connections.join_next() => match result {
+                None => return Ok(tables),
+                Some(read) => {
+                    tables.extend(read.map_err(|_| Error::Panicked)??);
+                }
+            },
+            () = tokio::time::sleep(LOG_INTERVAL) => {
+                let rows = queue.rows.load(Ordering::Relaxed);
+                let left = time_left(started.elapsed(), rows, expected_rows);
+                tracing::info!("{rows} of about {} rows{left}", expected_rows.max(rows));
+            }
+        }
+    }
+}
+
+async fn read_table(
+    queue: &TableQueue,
+    reader: &mut SnapshotReader,
+    table: &TableRef,
+) -> Result<BackedUpTable, Error> {
+    let mut rows = reader.rows(table);
+    let mut files = TableFiles::new(&queue.directory, table, rows.columns());
+    while let Some(row) = rows.next_texts().await? {
+        files.write_row(&row)?;
+        queue.rows.fetch_add(1, Ordering::Relaxed);
+        // `next_texts` never yields if the server is faster than this loop. Yield here, or timers and signals would be
+        // delayed until the end of the table.
+        tokio::task::consume_budget().await;
+    }
+    files.finish()
+}

@@ -1,0 +1,75 @@
+//! Why a snapshot cannot be read, written or loaded. The program adds what the user can do about it.
+
+use std::path::PathBuf;
+
+/// An error of this crate.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the message of a variant says what its fields are")]
+pub enum Error {
+    /// The server of the snapshot cannot be read.
+    #[error("cannot read the snapshot")]
+    Live(#[source] binlog_sink::Error),
+    /// A backup cannot be read.
+    #[error(transparent)]
+    Backup(#[from] binlog_formats::backup::Error),
+    /// The destination cannot be prepared for the definitions of a backup.
+    #[error(transparent)]
+    Mapper(#[from] binlog_sink::MapperError),
+    /// The settings do not fit the backup.
+    #[error("{0}")]
+    Config(String),
+    /// A thread that reads or writes rows has panicked.
+    #[error("a thread has panicked")]
+    Panicked,
+    /// A thread stops because its receiver has failed. The caller gets that error instead.
+    #[error("stopped after another error")]
+    ReceiverClosed,
+    /// A file of a backup cannot be written.
+    #[error("cannot write to {path}")]
+    Output { path: String, source: std::io::Error },
+    /// The directory of a new backup exists.
+    #[error("{path} exists")]
+    BackupExists { path: PathBuf },
+    /// Another backup is writing to the directory.
+    #[error("another process is writing {path}")]
+    BackupRunning { path: PathBuf },
+    /// TiKV's GC has passed the snapshot.
+    #[error("TiDB no longer has all rows of {time}")]
+    BackupTooOld { time: String },
+    /// A backup has TIMESTAMPs, and does not say in which time zone.
+    #[error("{backup} does not name the time zone of {table}")]
+    UnknownTimeZone { backup: PathBuf, table: String },
+    /// The destination refuses a definition of a backup.
+    #[error("cannot create {object}: {why}; statement: {statement}")]
+    NotCreated { object: String, why: String, statement: String },
+    /// The destination refuses rows of a backup.
+    #[error("cannot load {object}")]
+    LoadFailed { object: String, source: binlog_sink::Error },
+    /// After a load, a table has another number of rows than the backup.
+    #[error("{why}")]
+    WrongRowCount { why: String },
+    /// The progress of a load cannot be read or saved.
+    #[error("cannot read or save the progress of the load")]
+    OwnTable { source: binlog_sink::Error },
+    /// The progress of a load is not as a load writes it.
+    #[error("cannot understand the progress of the load: {row}")]
+    OwnTableUnreadable { row: String },
+    /// The name of a copy is taken.
+    #[error("the destination already has the table {table}")]
+    CopyExists { table: String },
+    /// The destination refuses the definition of a copy.
+    #[error("cannot create the copy: {why}; statement: {statement}")]
+    CopyNotCreated { statement: String, why: String },
+    /// The destination refuses rows of a copy.
+    #[error("cannot write the copy")]
+    CopyFailed { source: binlog_sink::Error },
+    /// A copy has another number of rows than it got.
+    #[error("the copy of {table} has {found} rows, but should have {expected}")]
+    CopyIncomplete { table: String, expected: u64, found: u64 },
+}
+
+impl Error {
+    pub(crate) fn live(source: binlog_database::Error) -> Self {
+        Error::Live(source.into())
+    }
+}

@@ -1,0 +1,29 @@
+//! Reads tables as they are at one moment, and brings them elsewhere. It needs neither binlogs nor RocksDB.
+//!
+//! This crate is internal: its items may change in any release.
+//!
+//! - [`SnapshotReader`] reads one moment of a server, and never writes. [`KeptVersions`] holds TiKV's GC meanwhile.
+//! - [`Dump`] writes a snapshot into a full backup.
+//! - [`Load`] loads a full backup into a server.
+//! - [`CopyWriter`] writes tables of a snapshot into a database.
+
+mod copy;
+mod definition;
+mod dump;
+mod error;
+mod kept_versions;
+mod load;
+mod moment;
+mod new_name;
+mod reader;
+mod source_table;
+
+pub use copy::{CopyTarget, CopyWriter, copy_names};
+pub use dump::{BackedUpTable, BackupDirectory, Dump, FileChecksum};
+pub use error::Error;
+pub use kept_versions::KeptVersions;
+pub use load::{LOAD_TABLES, Load, LoadRow, LoadTable, SCHEMA, SelectedBackup};
+pub use moment::read_before_drops;
+pub use new_name::NewName;
+pub use reader::{SnapshotReader, SnapshotRows, TableSize};
+pub use source_table::SourceTable;

@@ -1,0 +1,184 @@
+//! Loads a full backup into a server: creates the tables, writes the rows over several connections, and counts them.
+//!
+//! Each batch of rows is committed with a record of it ([`table`]). So a later run continues an interrupted load.
+
+mod reader;
+mod schema;
+mod selection;
+mod sequence_defaults;
+mod table;
+mod writer;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use binlog_cli::Progress;
+use binlog_database::Destination;
+use binlog_formats::backup::{DumpForm, TableName};
+use binlog_sink::Doubts;
+use binlog_types::ByteSize;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, MissedTickBehavior, interval};
+
+use self::reader::FilesToRead;
+use self::schema::SchemaWriter;
+use self::writer::{BatchWriter, CommittedFiles};
+use crate::error::Error;
+use crate::new_name::{NewName, renamed};
+
+pub use self::selection::SelectedBackup;
+pub use self::table::{LOAD_TABLES, LoadRow, LoadTable, SCHEMA};
+
+/// More reader threads would not help: a single one parses rows faster than most servers can insert them.
+const MAX_READERS: usize = 4;
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
+
+/// What to load, and where to.
+pub struct Load<'a> {
+    /// The backup.
+    pub backup: &'a Arc<SelectedBackup>,
+    /// How it writes its values.
+    pub form: DumpForm,
+    /// The server.
+    pub destination: &'a Destination,
+    /// The databases that get another name there.
+    pub new_name: NewName<'a>,
+    /// Connections that write in parallel.
+    pub workers: usize,
+    /// The source compares texts by their bytes, whatever the collation.
+    pub compares_bytes: bool,
+    /// Collects the views, sequences and defaults that the destination does not get.
+    pub omissions: Doubts,
+}
+
+impl Load<'_> {
+    /// Loads everything that earlier runs have not loaded, and counts the rows. The caller must keep other loads away, and
+    /// has called [`LoadTable::save_start`] in this run or an earlier one.
+    pub async fn run(&self, table: &mut LoadTable) -> Result<(), Error> {
+        let (backup, started_at) = (self.backup, Instant::now());
+        let names = backup
+            .files
+            .tables
+            .iter()
+            .map(|table| (renamed(self.new_name, &table.database), table.name.clone()));
+        let names: Arc<Vec<TableName>> = Arc::new(names.collect());
+
+        let databases: Vec<String> = names.iter().map(|(database, _)| database.clone()).collect();
+        let (databases, tables) = (table.databases().await?, table.existing_tables(&databases).await?);
+        let mut schema = self.schema_writer().await?;
+        let created = schema.create_tables(backup, &databases, &tables).await;
+        schema.close().await;
+        created?;
+
+        self.load_rows(&names, table).await?;
+        let rows = check_rows(&names, backup, table).await?;
+
+        let mut schema = self.schema_writer().await?;
+        let created = schema.create_views(backup).await;
+        schema.close().await;
+        created?;
+
+        table.save_end().await?;
+        let seconds = started_at.elapsed().as_secs_f64();
+        tracing::info!("loaded and counted {rows} rows of {} tables in {seconds:.1} s", names.len());
+        Ok(())
+    }
+
+    async fn schema_writer(&self) -> Result<SchemaWriter<'_>, Error> {
+        SchemaWriter::open(self.destination, self.compares_bytes, self.new_name, self.omissions.clone()).await
+    }
+
+    /// Writes all rows that earlier runs have not written.
+    async fn load_rows(&self, names: &Arc<Vec<TableName>>, table: &mut LoadTable) -> Result<(), Error> {
+        let Load { backup, workers, .. } = *self;
+        let loaded = table.read_parts().await?;
+        let mut columns = Vec::with_capacity(names.len());
+        for (name, definition) in names.iter().zip(&backup.files.tables) {
+            // The column names are only needed to detect the header line of a CSV file.
+            let has_csv = definition.files.iter().any(|file| file.is_csv);
+            columns.push(if has_csv { table.columns(name).await? } else { Vec::new() });
+        }
+        let committed = Arc::new(CommittedFiles::new(&loaded));
+        let files = Arc::new(FilesToRead::new(Arc::clone(backup), columns, self.form.clone(), loaded));
+        // Earlier runs have loaded the first bytes, so they say nothing about the speed.
+        let (start, total) = (files.bytes_read.load(Ordering::Relaxed), backup.bytes());
+        let mut progress = Progress::start(start, total);
+        let destination = with_time_zone(self.destination, backup.time_zone.as_deref());
+        let (sender, receiver) = mpsc::channel(workers);
+        let receiver = Arc::new(tokio::sync::Mutex::new(receiver));
+        let mut writers = JoinSet::new();
+        for _ in 0..workers {
+            let writer = BatchWriter::open(&destination, Arc::clone(names), Arc::clone(&committed)).await?;
+            writers.spawn(writer.run(Arc::clone(&receiver)));
+        }
+        drop(receiver);
+        for _ in 0..workers.min(MAX_READERS) {
+            let (files, sender) = (Arc::clone(&files), sender.clone());
+            tokio::task::spawn_blocking(move || files.read(&sender));
+        }
+        drop(sender);
+        let mut ticks = interval(PROGRESS_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                _ = ticks.tick() => {
+                    let read = files.bytes_read.load(Ordering::Relaxed);
+                    let text = format!("loaded {} of {}", ByteSize(read), ByteSize(total));
+                    if let Some(time_left) = progress.update(read, || text.clone()) {
+                        tracing::info!("{text}{time_left}");
+                    }
+                }
+                ended = writers.join_next() => match ended {
+                    None => break Ok(()),
+                    Some(Ok(Ok(()))) => {}
+                    Some(Ok(Err(error))) => break Err(error),
+                    Some(Err(_)) => break Err(Error::Panicked),
+                },
+            }
+        }
+    }
+}
+
+/// Returns `destination`, configured so that every new session uses the time zone of the backup's TIMESTAMPs.
+fn with_time_zone(destination: &Destination, time_zone: Option<&str>) -> Destination {
+    let mut destination = destination.clone();
+    if let (Destination::MySql(server), Some(time_zone)) = (&mut destination, time_zone) {
+        server.session_variables.push(("time_zone".to_owned(), time_zone.to_owned()));
+    }
+    destination
+}
+
+/// Verifies each table's row count against the backup. Returns the total number of rows.
+async fn check_rows(
+    names: &[TableName],
+    backup: &SelectedBackup,
+    table: &mut LoadTable,
+) -> Result<u64, Error> {
+    let parts = table.read_parts().await?;
+    let mut rows_read: BTreeMap<usize, u64> = BTreeMap::new();
+    for (file, (table_index, data_file)) in backup.data_files().into_iter().enumerate() {
+        let Some(rows) = parts.files.get(&file) else {
+            let why = format!("{} was not read to its end", data_file.location.path().display());
+            return Err(Error::WrongRowCount { why });
+        };
+        *rows_read.entry(table_index).or_default() += rows;
+    }
+    for (index, ((database, name), definition)) in names.iter().zip(&backup.files.tables).enumerate() {
+        let read = rows_read.get(&index).copied().unwrap_or(0);
+        if let Some(expected) = definition.rows.filter(|expected| *expected != read) {
+            let why = format!(
+                "the files of {database}.{name} have {read} rows, but checksums.json says {expected}"
+            );
+            return Err(Error::WrongRowCount { why });
+        }
+        let found = table.count_rows(database, name).await?;
+        if found != read {
+            let why = format!("{database}.{name} has {found} rows, but its files have {read}");
+            return Err(Error::WrongRowCount { why });
+        }
+    }
+    Ok(rows_read.values().sum())
+}
