@@ -24,6 +24,7 @@ mod flag_values;
 mod flags;
 #[cfg(test)]
 mod fuzz;
+mod library;
 mod process;
 mod programs;
 mod report_json;
@@ -41,12 +42,15 @@ pub use binlog_recovery::{
     LookSettings, LookSummary, Loss, MemoryLimits, Plan, ProveReport, ProveSettings, RestoreSettings,
     RowCounts, Summary, TableChanges, TableComparison, TableCopyReport, TableCopySettings, TableDigest,
     TransactionId, TransactionSummary, UndoBuilder, UndoError, UndoPlan, UndoReport, UndoScope, UndoSettings,
-    Window, actions, activity, advice_for_losses, backup, copy_tables, deletes_rows, diff, drill,
-    end_of_interval, find_changes, look, plan, plan_undo, plan_with_backup, prove, restore,
-    restore_with_backup, source_arguments, start_of_interval, undo, with_progress, write_undo_script,
+    Window, actions, advice_for_losses, deletes_rows, end_of_interval, source_arguments, start_of_interval,
+    with_progress, write_undo_script,
 };
 pub use binlog_types::utc;
 pub use command::{Command, shown_commands};
+pub use library::{
+    activity, backup, copy_tables, diff, drill, find_changes, look, plan, plan_undo, plan_with_backup, prove,
+    restore, restore_with_backup, undo,
+};
 pub use process::main;
 pub use programs::PROGRAM;
 pub use settings::{LogSettings, Task};

@@ -6,9 +6,8 @@ use std::process::ExitCode;
 
 use binlog_cli::{LogTo, error_text, init_terminal_logging, shutdown_signal, version_text};
 use binlog_recovery::{
-    ActionLog, DrillReport, Error, LookSummary, RowCounts, Summary, TableCopyReport, UndoReport,
-    advice_for_losses, allow_if_harmless, announce_flashback, bytes_text, copy_tables_with_log,
-    drill_with_log, load_and_restore, undo_with_log,
+    ActionLog, Context, DrillReport, Error, LookSummary, RowCounts, Summary, TableCopyReport, UndoReport,
+    advice_for_losses, allow_if_harmless, announce_flashback, bytes_text,
 };
 use binlog_types::{CommitTs, Range, SystemClock, Ts};
 
@@ -57,111 +56,123 @@ fn run(command: Command, mut task: Task, log: &LogSettings, options: &RunOptions
     init_terminal_logging(&TALKING_CRATES, &log.log_level, &log.log_file, LogTo::Stderr)?;
     tracing::info!(target: FILE_ONLY, version = version_text().lines().next().unwrap_or_default(), "Welcome to Reparo");
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+    let mut context = crate::library::context();
+    context.dump_form = options.dump_form.clone();
     runtime.block_on(async {
         if let (Command::Restore, Task::Restore(settings) | Task::Plan(settings)) = (command, &mut task) {
             *settings = Box::pin(allow_if_harmless(settings)).await?;
         }
-        match &task {
-            Task::CopyTables(settings) => {
-                let mut actions = ActionLog::new((!settings.dry_run).then_some(&settings.destination));
-                let result = Box::pin(copy_tables_with_log(settings, shutdown(), &mut actions)).await;
-                let report = log_end(actions, result, copied_tables).await?;
-                writeln!(std::io::stderr(), "{report}")?;
+        context.run_until(shutdown(), run_task(&task, log, options, &context)).await
+    })
+}
+
+/// Runs a task, and prints its report.
+async fn run_task(
+    task: &Task,
+    log: &LogSettings,
+    options: &RunOptions,
+    context: &Context,
+) -> anyhow::Result<()> {
+    match task {
+        Task::CopyTables(settings) => {
+            let mut actions = ActionLog::new((!settings.dry_run).then_some(&settings.destination));
+            let result = binlog_recovery::copy_tables(settings, context, &mut actions).await;
+            let report = log_end(actions, result, copied_tables).await?;
+            writeln!(std::io::stderr(), "{report}")?;
+        }
+        Task::Backup(settings) => {
+            let report = binlog_recovery::backup(settings, &SystemClock::handle(), context).await?;
+            writeln!(std::io::stderr(), "{report}")?;
+        }
+        Task::Restore(settings) => {
+            settings.check_stop()?;
+            announce_flashback(&settings.range, settings.range.bounds.through).await;
+            let mut actions = ActionLog::new(settings.database());
+            let result = binlog_recovery::restore_with_backup(settings, context, &mut actions).await;
+            let summary = log_end(actions, result, restored_changes).await?;
+            // Use stderr, because stdout may carry the restored data.
+            writeln!(std::io::stderr(), "{summary}")?;
+            anyhow::ensure!(
+                options.allow_doubts || summary.tables_in_doubt().next().is_none(),
+                "the restore has ended, but the tables IN DOUBT may differ from the source. Restore them from a later full backup, or add -allow-doubts"
+            );
+        }
+        Task::Undo(settings) => {
+            announce_flashback(&settings.range, Some(settings.range.bounds.after)).await;
+            let mut actions = ActionLog::new(settings.database.as_ref());
+            let result = binlog_recovery::undo(settings, context, &mut actions).await;
+            let report = log_end(actions, result, undone_changes).await?;
+            writeln!(std::io::stderr(), "{report}")?;
+            for line in advice_for_losses(&settings.range, &report.losses).await {
+                writeln!(std::io::stderr(), "{line}")?;
             }
-            Task::Backup(settings) => {
-                let report = Box::pin(binlog_recovery::backup(settings, &SystemClock::handle(), shutdown())).await?;
-                writeln!(std::io::stderr(), "{report}")?;
+            anyhow::ensure!(
+                report.is_complete(),
+                "the undo is incomplete: see GAP, CANNOT UNDO and CONFLICT in the report"
+            );
+        }
+        Task::Look(settings) => {
+            let summary = binlog_recovery::look(settings, context).await?;
+            let hint = match (summary.limit_reached, summary.shown) {
+                (true, _) => "; there may be more (-limit)",
+                (false, 0) => ": no change matches",
+                _ => "",
+            };
+            let LookSummary { shown, read, bytes, .. } = summary;
+            writeln!(std::io::stderr(), "{shown} of {read} changes shown{hint}{}", bytes_text(bytes))?;
+        }
+        Task::Activity(settings) => {
+            let mut output = ReportOutput::open(&log.format, &log.out)?;
+            let activity = binlog_recovery::activity(settings, context).await?;
+            output.write(&activity, || activity_json(&activity))?;
+            writeln!(std::io::stderr(), "done{}", bytes_text(activity.bytes))?;
+        }
+        Task::Diff(settings) => {
+            let report = binlog_recovery::diff(settings, context).await?;
+            writeln!(std::io::stderr(), "{report}")?;
+        }
+        Task::Check(settings) => {
+            let mut output = ReportOutput::open(&log.format, &log.out)?;
+            let report = binlog_recovery::prove(settings, context).await?;
+            output.write(&report, || check_json(&report))?;
+            anyhow::ensure!(report.matches(), report.verdict());
+        }
+        Task::Actions(settings) => {
+            let mut output = ReportOutput::open(&log.format, &log.out)?;
+            let actions = crate::actions(settings).await?;
+            if actions.is_empty() {
+                writeln!(std::io::stderr(), "Reparo has changed nothing in this database yet.")?;
             }
-            Task::Restore(settings) => {
-                settings.check_stop()?;
-                announce_flashback(&settings.range, settings.range.bounds.through).await;
-                let mut actions = ActionLog::new(settings.database());
-                let result = Box::pin(load_and_restore(settings, &options.dump_form, shutdown(), &mut actions)).await;
-                let summary = log_end(actions, result, restored_changes).await?;
-                // Use stderr, because stdout may carry the restored data.
-                writeln!(std::io::stderr(), "{summary}")?;
-                anyhow::ensure!(
-                    options.allow_doubts || summary.tables_in_doubt().next().is_none(),
-                    "the restore has ended, but the tables IN DOUBT may differ from the source. Restore them from a later full backup, or add -allow-doubts"
-                );
-            }
-            Task::Undo(settings) => {
-                announce_flashback(&settings.range, Some(settings.range.bounds.after)).await;
-                let mut actions = ActionLog::new(settings.database.as_ref());
-                let result = Box::pin(undo_with_log(settings, shutdown(), &mut actions)).await;
-                let report = log_end(actions, result, undone_changes).await?;
-                writeln!(std::io::stderr(), "{report}")?;
-                for line in advice_for_losses(&settings.range, &report.losses).await {
-                    writeln!(std::io::stderr(), "{line}")?;
-                }
-                anyhow::ensure!(
-                    report.is_complete(),
-                    "the undo is incomplete: see GAP, CANNOT UNDO and CONFLICT in the report"
-                );
-            }
-            Task::Look(settings) => {
-                let summary = binlog_recovery::look(settings, shutdown()).await?;
-                let hint = match (summary.limit_reached, summary.shown) {
-                    (true, _) => "; there may be more (-limit)",
-                    (false, 0) => ": no change matches",
-                    _ => "",
-                };
-                let LookSummary { shown, read, bytes, .. } = summary;
-                writeln!(std::io::stderr(), "{shown} of {read} changes shown{hint}{}", bytes_text(bytes))?;
-            }
-            Task::Activity(settings) => {
-                let mut output = ReportOutput::open(&log.format, &log.out)?;
-                let activity = binlog_recovery::activity(settings, shutdown()).await?;
-                output.write(&activity, || activity_json(&activity))?;
-                writeln!(std::io::stderr(), "done{}", bytes_text(activity.bytes))?;
-            }
-            Task::Diff(settings) => {
-                let report = Box::pin(binlog_recovery::diff(settings, shutdown())).await?;
-                writeln!(std::io::stderr(), "{report}")?;
-            }
-            Task::Check(settings) => {
-                let mut output = ReportOutput::open(&log.format, &log.out)?;
-                let report = Box::pin(binlog_recovery::prove(settings, shutdown())).await?;
-                output.write(&report, || check_json(&report))?;
-                anyhow::ensure!(report.matches(), report.verdict());
-            }
-            Task::Actions(settings) => {
-                let mut output = ReportOutput::open(&log.format, &log.out)?;
-                let actions = Box::pin(crate::actions(settings)).await?;
-                if actions.is_empty() {
-                    writeln!(std::io::stderr(), "Reparo has changed nothing in this database yet.")?;
-                }
-                for action in actions {
-                    output.write(&action, || serde_json::json!(action))?;
-                }
-            }
-            Task::Window(settings) => {
-                let window = Box::pin(crate::window(settings)).await?;
-                if settings.is_json {
-                    writeln!(std::io::stdout(), "{}", window.to_json())?;
-                } else {
-                    writeln!(std::io::stdout(), "{window}")?;
-                }
-                anyhow::ensure!(window.reaches_present(), window.verdict());
-            }
-            Task::Drill(settings) => {
-                let mut actions = ActionLog::new(settings.server.as_ref());
-                let result = Box::pin(drill_with_log(settings, &options.dump_form, shutdown(), &mut actions)).await;
-                let report = log_end(actions, result, rehearsed_changes).await?;
-                writeln!(std::io::stdout(), "{report}")?;
-                anyhow::ensure!(report.comparison.matches(), report.comparison.verdict());
-            }
-            Task::Plan(settings) => {
-                let plan = Box::pin(crate::plan_with_backup(settings, shutdown())).await?;
-                writeln!(std::io::stdout(), "{plan}")?;
-                anyhow::ensure!(
-                    plan.refusals.is_empty(),
-                    "a restore with these settings would be refused, see the plan"
-                );
+            for action in actions {
+                output.write(&action, || serde_json::json!(action))?;
             }
         }
-        Ok(())
-    })
+        Task::Window(settings) => {
+            let window = crate::window(settings).await?;
+            if settings.is_json {
+                writeln!(std::io::stdout(), "{}", window.to_json())?;
+            } else {
+                writeln!(std::io::stdout(), "{window}")?;
+            }
+            anyhow::ensure!(window.reaches_present(), window.verdict());
+        }
+        Task::Drill(settings) => {
+            let mut actions = ActionLog::new(settings.server.as_ref());
+            let result = binlog_recovery::drill(settings, context, &mut actions).await;
+            let report = log_end(actions, result, rehearsed_changes).await?;
+            writeln!(std::io::stdout(), "{report}")?;
+            anyhow::ensure!(report.comparison.matches(), report.comparison.verdict());
+        }
+        Task::Plan(settings) => {
+            let plan = binlog_recovery::plan_with_backup(settings, context).await?;
+            writeln!(std::io::stdout(), "{plan}")?;
+            anyhow::ensure!(
+                plan.refusals.is_empty(),
+                "a restore with these settings would be refused, see the plan"
+            );
+        }
+    }
+    Ok(())
 }
 
 /// Records the command's outcome in the action log, and passes `result` through.

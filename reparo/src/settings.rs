@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::PathBuf;
+use std::sync::atomic::Ordering;
 
 use binlog_cli::EarlyExit;
 use binlog_recovery::{
@@ -19,6 +20,7 @@ use crate::common_flags;
 use crate::flag_values::{
     ChangeFlags, DestinationFlags, MemoryFlags, RangeFlags, TableFlags, invalid, read_group, time_zone,
 };
+use crate::library::IS_CSV_FOR_SPREADSHEETS;
 use crate::report_output::is_json;
 use crate::run_options::RunOptions;
 use crate::window_settings::WindowSettings;
@@ -89,7 +91,7 @@ impl LogSettings {
     pub fn install(&self) -> Result<(), Error> {
         set_output_zone(time_zone(&self.time_zone)?);
         self.masks()?.install();
-        binlog_recovery::set_csv_for_spreadsheets(self.format.trim() == "csv-excel");
+        IS_CSV_FOR_SPREADSHEETS.store(self.format.trim() == "csv-excel", Ordering::Relaxed);
         Ok(())
     }
 }

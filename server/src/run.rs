@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use binlog_cli::stop_on;
 use binlog_cluster::{
     Action, EmbeddedCluster, LeaseHolder, NameLease, NodeKind, NodeState, Oracle, PdClient, RunningNode,
 };
 use binlog_storage::{Options, Store};
 use binlog_types::{ClockHandle, ClusterId, CommitTs, NodeId, SystemClock, Ts};
-use futures::FutureExt;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
@@ -53,12 +53,15 @@ const BACKGROUND_TASKS_TIMEOUT: Duration = Duration::from_secs(5);
 /// # Errors
 /// When the pump cannot start, or does not stop cleanly.
 pub async fn run(config: Config, shutdown: impl Future<Output = ()>) -> Result<(), Error> {
-    let shutdown = shutdown.shared();
-    match start_unless_shutdown(config, shutdown.clone()).await {
-        Ok(pump) => pump.run_until(shutdown).await,
-        Err(Error::Interrupted) => Ok(()),
-        Err(error) => Err(error),
-    }
+    let stop = &CancellationToken::new();
+    let run = async {
+        match Box::pin(start_unless_shutdown(config, stop)).await {
+            Ok(pump) => pump.run(stop).await,
+            Err(Error::Interrupted) => Ok(()),
+            Err(error) => Err(error),
+        }
+    };
+    stop_on(shutdown, stop, run).await
 }
 
 /// A running pump.
@@ -85,13 +88,11 @@ enum Next {
 /// # Errors
 /// When the pump cannot start. Nothing is left running.
 pub async fn start(config: Config) -> Result<Pump, Error> {
-    start_unless_shutdown(config, std::future::pending()).await
+    start_unless_shutdown(config, &CancellationToken::new()).await
 }
 
-/// Starts a pump. Returns [`Error::Interrupted`] if `shutdown` ends while the start waits for PD or for drainers.
-async fn start_unless_shutdown(config: Config, shutdown: impl Future<Output = ()>) -> Result<Pump, Error> {
-    // Fused, because several steps poll it.
-    let mut shutdown = std::pin::pin!(shutdown.fuse());
+/// Starts a pump. Returns [`Error::Interrupted`] if `shutdown` is cancelled while the start waits for PD or for drainers.
+async fn start_unless_shutdown(config: Config, shutdown: &CancellationToken) -> Result<Pump, Error> {
     let mut settings = config.to_settings()?;
     let clock = SystemClock::handle();
     let data_dir = DataDir::lock(&settings.data_dir)?;
@@ -105,7 +106,7 @@ async fn start_unless_shutdown(config: Config, shutdown: impl Future<Output = ()
     let node_id = data_dir.node_id(settings.node_id.as_ref(), &settings.addr)?;
     let cluster_access = tokio::select! {
         access = connect_to_cluster(&settings) => access?,
-        () = &mut shutdown => return Err(Error::Interrupted),
+        () = shutdown.cancelled() => return Err(Error::Interrupted),
     };
     let metrics = Metrics::new().map_err(metrics_error)?;
     metrics.runtime.add_runtime(Handle::current());
@@ -113,7 +114,7 @@ async fn start_unless_shutdown(config: Config, shutdown: impl Future<Output = ()
     options.tuning.observer = metrics.batch_observer();
     let store = tokio::select! {
         store = open_store_for_source(&data_dir, &settings, options, &cluster_access) => store?,
-        () = &mut shutdown => return Err(Error::Interrupted),
+        () = shutdown.cancelled() => return Err(Error::Interrupted),
     };
     let stop = CancellationToken::new();
     let time = time_source(&cluster_access, &store, &node_id, &settings, &clock, stop.clone())?;
@@ -122,11 +123,11 @@ async fn start_unless_shutdown(config: Config, shutdown: impl Future<Output = ()
             oracle::OracleError::Remote(cause) => Error::Cluster { action: FIRST_TSO_ACTION, cause },
             other => Error::Config(format!("{FIRST_TSO_ACTION}: {other}")),
         })?,
-        () = &mut shutdown => return Err(Error::Interrupted),
+        () = shutdown.cancelled() => return Err(Error::Interrupted),
     };
     let (history, first_connection) = tokio::select! {
         opened = uploads::open(&store, &data_dir, &settings, now.into()) => opened?,
-        () = &mut shutdown => return Err(Error::Interrupted),
+        () = shutdown.cancelled() => return Err(Error::Interrupted),
     };
     let holder = LeaseHolder {
         node_id,
@@ -138,7 +139,7 @@ async fn start_unless_shutdown(config: Config, shutdown: impl Future<Output = ()
         .with_capture(settings.capture.is_some());
     let lease = tokio::select! {
         lease = node.claim_name(settings.heartbeat_interval, now) => lease.map_err(Error::cluster(REGISTER_ACTION))?,
-        () = &mut shutdown => return Err(Error::Interrupted),
+        () = shutdown.cancelled() => return Err(Error::Interrupted),
     };
     match take_over_name(&cluster_access, &data_dir, &store, settings.accepted_loss, now).await {
         Ok(previous_state) => node.set_state(previous_state),
@@ -192,7 +193,7 @@ async fn start_unless_shutdown(config: Config, shutdown: impl Future<Output = ()
     let mut pump = Pump { context: context.clone(), addr, services, tasks, data_dir, config };
     let went_online = tokio::select! {
         result = pump.go_online(lease, now, cluster_access.pd, cluster_access.embedded) => result,
-        () = &mut shutdown => Err(Error::Interrupted),
+        () = shutdown.cancelled() => Err(Error::Interrupted),
     };
     if let Err(error) = went_online {
         pump.stop().await?;
@@ -380,15 +381,18 @@ impl Pump {
     ///
     /// # Errors
     /// When the store cannot be closed cleanly, or the pump cannot start again.
-    pub async fn run_until(mut self, shutdown: impl Future<Output = ()>) -> Result<(), Error> {
-        // Fused, because it is polled again after it has ended.
-        let mut shutdown = std::pin::pin!(shutdown.fuse());
-        while self.serve(&mut shutdown).await == Next::Restart {
+    pub async fn run_until(self, shutdown: impl Future<Output = ()>) -> Result<(), Error> {
+        let stop = &CancellationToken::new();
+        stop_on(shutdown, stop, self.run(stop)).await
+    }
+
+    async fn run(mut self, shutdown: &CancellationToken) -> Result<(), Error> {
+        while self.serve(shutdown).await == Next::Restart {
             tracing::warn!("the disk has room again; the pump restarts to accept writes");
             let config = self.config.clone();
             // This error is the failed write, which the store has logged.
             let _ = self.stop().await;
-            self = match Box::pin(start_unless_shutdown(config, &mut shutdown)).await {
+            self = match Box::pin(start_unless_shutdown(config, shutdown)).await {
                 Err(Error::Interrupted) => return Ok(()),
                 started => started?,
             };
@@ -396,11 +400,11 @@ impl Pump {
         self.stop().await
     }
 
-    async fn serve(&self, mut shutdown: impl Future<Output = ()> + Unpin) -> Next {
+    async fn serve(&self, shutdown: &CancellationToken) -> Next {
         let context = &self.context;
         let mut state_changes = context.node.state_changes();
         tokio::select! {
-            () = &mut shutdown => {
+            () = shutdown.cancelled() => {
                 tracing::info!("got a signal to stop");
                 // The request fails if an operator has already paused or closed the pump.
                 let _ = context.node.request(Action::Pause);
@@ -424,7 +428,7 @@ impl Pump {
                         context.node.set_state(NodeState::Pausing);
                     }
                 },
-                () = &mut shutdown => {
+                () = shutdown.cancelled() => {
                     tracing::warn!("a signal stopped the pump before every drainer had read all binlogs; the pump stops as paused, and keeps them");
                     context.node.set_state(NodeState::Pausing);
                 }

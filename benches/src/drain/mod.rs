@@ -137,7 +137,7 @@ pub(crate) fn restore(work: Work, batch: usize, destination: &Destination) -> an
         for (end, usage) in ends.each().into_iter().zip(&mut usages) {
             let settings = site.reparo(destination, batch, (after, end))?;
             let meter = PhaseMeter::start(destination.server_pid()?)?;
-            Box::pin(binlog_recovery::restore(&settings, std::future::pending())).await?;
+            Box::pin(binlog_reparo::restore(&settings, std::future::pending())).await?;
             *usage = meter.usage()?;
             after = end;
         }

@@ -55,5 +55,5 @@ pub use reference::markdown_reference;
 pub use runtime_metrics::RuntimeMetrics;
 pub use secret::{SecretError, SecretKey, secret_key};
 pub use show::without_password;
-pub use signal::{catch_signals, shutdown_signal};
+pub use signal::{catch_signals, shutdown_signal, stop_on};
 pub use version::version_text;

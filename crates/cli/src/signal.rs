@@ -1,6 +1,7 @@
 //! Handles the signals that end a program.
 
 use tokio::signal::unix::{SignalKind, signal};
+use tokio_util::sync::CancellationToken;
 
 /// Installs handlers for HUP, INT, TERM and QUIT immediately. Must be called within a Tokio runtime. The returned
 /// future resolves to the name of the first signal. A second signal exits the process at once, which is safe because
@@ -33,4 +34,19 @@ pub fn catch_signals() -> std::io::Result<impl Future<Output = &'static str> + S
 /// Like [`catch_signals`], but installs the handlers only when first polled.
 pub async fn shutdown_signal() -> std::io::Result<&'static str> {
     Ok(catch_signals()?.await)
+}
+
+/// Runs `task`, and cancels `stop` when `shutdown` ends. The task watches that token.
+pub async fn stop_on<T>(
+    shutdown: impl Future<Output = ()>,
+    stop: &CancellationToken,
+    task: impl Future<Output = T>,
+) -> T {
+    let mut task = Box::pin(task);
+    tokio::select! {
+        biased;
+        () = shutdown => stop.cancel(),
+        result = &mut task => return result,
+    }
+    task.await
 }

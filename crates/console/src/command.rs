@@ -56,7 +56,7 @@ impl Command {
     /// Runs `reparo activity`.
     pub(crate) async fn activity(&self) -> anyhow::Result<Activity> {
         let Task::Activity(settings) = self.task().await? else { bail!("`{self}` counts no changes") };
-        Ok(Box::pin(binlog_recovery::activity(&settings, std::future::pending())).await?)
+        Ok(Box::pin(binlog_reparo::activity(&settings, std::future::pending())).await?)
     }
 
     /// Runs `reparo look`, and calls `each` for the events until it returns false.

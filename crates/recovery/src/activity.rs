@@ -2,7 +2,6 @@
 //! DROP and TRUNCATE statements, and the largest and longest transactions.
 
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -16,6 +15,7 @@ use binlog_types::{CommitTs, StartTs, Ts, local_time, utc};
 
 use crate::advice::{self, SourceFlags};
 use crate::chart::{self, interval_time};
+use crate::context::Context;
 use crate::counts::RowCounts;
 use crate::error::Error;
 use crate::interval::{counted_interval, start_of_interval};
@@ -100,10 +100,7 @@ pub struct ActivitySettings {
 ///
 /// # Errors
 /// [`Error`] if the range cannot be read, or a file cannot be written.
-pub async fn activity(
-    settings: &ActivitySettings,
-    shutdown: impl Future<Output = ()>,
-) -> Result<Activity, Error> {
+pub async fn activity(settings: &ActivitySettings, context: &Context) -> Result<Activity, Error> {
     let range = CheckedRange::open_with_gaps(&settings.range).await?;
     let mut activity = Activity {
         summary: Summary::new(&range),
@@ -122,7 +119,7 @@ pub async fn activity(
             activity.add_event(event);
             Ok(true)
         };
-        read_events(range.range, &mut reader, "reading", shutdown, each).await?;
+        read_events(range.range, &mut reader, "reading", context, each).await?;
         activity.finish_transaction();
         for (start_millis, counted) in reader.take_counted_intervals() {
             activity.add_counted(start_millis, counted);

@@ -1,7 +1,6 @@
 //! `reparo backup`: writes a consistent copy of a running database into a directory, as Dumpling does.
 
 use std::fmt;
-use std::future::Future;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -13,6 +12,7 @@ use binlog_types::{ByteSize, ClockHandle, CommitTs, local_time};
 use tokio::time::Instant;
 
 use crate::advice::quoted;
+use crate::context::Context;
 use crate::error::Error;
 
 /// What to back up, and where to.
@@ -59,10 +59,10 @@ pub struct BackupReport {
 pub async fn backup(
     settings: &BackupSettings,
     clock: &ClockHandle,
-    shutdown: impl Future<Output = ()>,
+    context: &Context,
 ) -> Result<BackupReport, Error> {
     tokio::select! {
-        () = shutdown => Err(Error::BackupInterrupted),
+        () = context.stopped() => Err(Error::BackupInterrupted),
         report = Box::pin(write_backup(settings, clock)) => report,
     }
 }

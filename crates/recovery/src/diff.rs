@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::future::Future;
 use std::path::PathBuf;
 
 use binlog_catalog::{ChangeKind, Chunk, Event, RowChange, Transaction};
@@ -11,6 +10,7 @@ use binlog_range::{CheckedRange, RangeSettings};
 use binlog_types::{CommitTs, SchemaVersion, StartTs, local_time};
 
 use crate::change_output::{self, ChangeFormat, Rows};
+use crate::context::Context;
 use crate::counts::RowCounts;
 use crate::error::Error;
 use crate::read_events::read_events;
@@ -60,7 +60,7 @@ struct Difference {
 ///
 /// # Errors
 /// [`Error`] if the range cannot be read, or the output cannot be written.
-pub async fn diff(settings: &DiffSettings, shutdown: impl Future<Output = ()>) -> Result<DiffReport, Error> {
+pub async fn diff(settings: &DiffSettings, context: &Context) -> Result<DiffReport, Error> {
     let range = CheckedRange::open_with_gaps(&settings.range).await?;
     let mut report = DiffReport { summary: Summary::new(&range), ..DiffReport::default() };
     if range.range.is_empty() {
@@ -68,13 +68,13 @@ pub async fn diff(settings: &DiffSettings, shutdown: impl Future<Output = ()>) -
     }
     let (format, temp_dir) = (settings.format, &settings.range.spool_dir);
     let mut writer =
-        change_output::open(format, &settings.output_path, Rows::NetChanges, range.range, temp_dir)?;
+        change_output::open(format, &settings.output_path, Rows::NetChanges, range.range, temp_dir, context)?;
     let mut tables = FollowedTables::default();
     let mut ddl_report = UndoReport::new(range.range);
     let mut net_changes = NetChangeBuilder::new(settings.memory.clone());
     let mut reader = range.open_reader().await?;
     let counts = &mut report.summary.counts;
-    read_events(range.range, &mut reader, "reading", shutdown, |event| {
+    read_events(range.range, &mut reader, "reading", context, |event| {
         counts.add(event);
         match event {
             Event::Ddl(ddl) => tables.add_ddl(ddl, true, &settings.range.tables, &mut ddl_report),

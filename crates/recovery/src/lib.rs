@@ -25,6 +25,7 @@ mod change_filter;
 mod change_output;
 mod chart;
 mod condition;
+mod context;
 mod counts;
 mod diff;
 mod drill;
@@ -60,15 +61,14 @@ pub use backup::{BackupReport, BackupSettings, backup};
 pub use binlog_changes::MemoryLimits;
 pub use change_output::ChangeFormat;
 pub use condition::{BoundCondition, Condition, ConditionError};
+pub use context::Context;
 pub use counts::{Counts, RowCounts};
 pub use diff::{DiffReport, DiffSettings, diff};
-pub use drill::drill_with_log;
 pub use drill::{DrillReport, DrillSettings, drill};
 pub use error::Error;
 pub use flashback::advice_for_losses;
 pub use flashback::announce_flashback;
 pub use interval::{end_of_interval, start_of_interval};
-pub use load::load_and_restore;
 pub use load::{plan_with_backup, restore_with_backup};
 pub use look::bytes_text;
 pub use look::{FollowedKey, LookSettings, LookSummary, find_changes, look};
@@ -80,12 +80,10 @@ pub use restore::run::restore;
 pub use restore::settings::{BackupToLoad, DestinationSettings, RestoreSettings};
 pub use restore::without_stop::allow_if_harmless;
 pub use summary::Summary;
-pub use table_copy::copy_tables_with_log;
 pub use table_copy::{CopiedTable, TableCopyReport, TableCopySettings, copy_tables};
 pub use text::Format;
-pub use text::{open as open_output, set_csv_for_spreadsheets};
+pub use text::open as open_output;
 pub use transaction_id::TransactionId;
-pub use undo::undo_with_log;
 pub use undo::{
     Conflict, Loss, UndoBuilder, UndoError, UndoPlan, UndoReport, UndoScope, UndoSettings, plan_undo, undo,
     write_undo_script,

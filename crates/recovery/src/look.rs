@@ -1,7 +1,6 @@
 //! `reparo look`: shows the changes of rows in commit order, for example the history of one row.
 
 use std::collections::{HashMap, HashSet};
-use std::future::Future;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -12,6 +11,7 @@ use binlog_types::{ByteSize, CommitTs, Range, RecordId, SourceGap, TableId, loca
 use crate::change_filter::ChangeFilter;
 use crate::change_output::{self, ChangeFormat, Rows};
 use crate::condition::Condition;
+use crate::context::Context;
 use crate::error::Error;
 use crate::masks::EventMask;
 use crate::read_events::read_batches;
@@ -189,14 +189,14 @@ pub struct LookSettings {
 ///
 /// # Errors
 /// [`Error`] if the range cannot be read or the output cannot be written.
-pub async fn look(settings: &LookSettings, shutdown: impl Future<Output = ()>) -> Result<LookSummary, Error> {
+pub async fn look(settings: &LookSettings, context: &Context) -> Result<LookSummary, Error> {
     let range = CheckedRange::open_with_gaps(&settings.range).await?;
     if range.range.is_empty() {
         return Ok(LookSummary::default());
     }
     let (format, path) = (settings.format, &settings.output_path);
     let mut writer =
-        change_output::open(format, path, Rows::Changes, range.range, &settings.range.spool_dir)?;
+        change_output::open(format, path, Rows::Changes, range.range, &settings.range.spool_dir, context)?;
     let write = |events: Vec<Event>| {
         for event in events {
             match event {
@@ -215,7 +215,7 @@ pub async fn look(settings: &LookSettings, shutdown: impl Future<Output = ()>) -
         Ok(true)
     };
     let mut search = Search::new(settings);
-    search.run(&range, shutdown, write).await?;
+    search.run(&range, context, write).await?;
     writer.finish()?;
     if let Some(warning) = search.warning()? {
         tracing::warn!("{warning}");
@@ -230,16 +230,14 @@ pub async fn look(settings: &LookSettings, shutdown: impl Future<Output = ()>) -
 /// [`Error`] if the range cannot be read.
 pub async fn find_changes(
     settings: &LookSettings,
-    shutdown: impl Future<Output = ()>,
+    context: &Context,
     mut each: impl FnMut(&Event) -> bool,
 ) -> Result<Summary, Error> {
     let range = CheckedRange::open_with_gaps(&settings.range).await?;
     let mut summary = Summary::new(&range);
     if !range.range.is_empty() {
         let (mut search, mut mask) = (Search::new(settings), EventMask::installed());
-        search
-            .run(&range, shutdown, |events| Ok(events.iter().all(|event| each(&mask.apply(event)))))
-            .await?;
+        search.run(&range, context, |events| Ok(events.iter().all(|event| each(&mask.apply(event))))).await?;
         summary.notes.extend(search.warning()?);
         summary.gaps.extend(search.gaps);
     }
@@ -274,13 +272,12 @@ impl Search {
     async fn run(
         &mut self,
         range: &CheckedRange,
-        shutdown: impl Future<Output = ()>,
+        context: &Context,
         mut each: impl FnMut(Vec<Event>) -> Result<bool, Error>,
     ) -> Result<(), Error> {
         let reads_everything = matches!(range.feed, RangeFeed::Files(_));
         let mut part = range.range;
         let mut handled_through: Option<RecordId> = None;
-        tokio::pin!(shutdown);
         loop {
             let wanted_keys = match &self.followed {
                 // Each new key restarts the scan. In the rare case of many keys, scan without a key filter instead.
@@ -294,7 +291,7 @@ impl Search {
             // filtered out changes under the new key.
             let mut restart_after: Option<RecordId> = None;
             let mut wants_more = true;
-            read_batches(part, &mut reader, "reading", shutdown.as_mut(), |batch| {
+            read_batches(part, &mut reader, "reading", context, |batch| {
                 let (mut selected, mut must_restart) = (Vec::new(), false);
                 for event in &batch.events {
                     let id = event_id(event);

@@ -1,13 +1,12 @@
 //! Reads the events of a range, and shows the progress.
 
-use std::future::Future;
-
 use binlog_catalog::Event;
 use binlog_pull::EventBatch;
 use binlog_range::RangeReader;
 use binlog_sink::Doubts;
 use binlog_types::Range;
 
+use crate::context::Context;
 use crate::counts::Counts;
 use crate::error::Error;
 use crate::masks::warn_unknown_columns;
@@ -17,12 +16,12 @@ use crate::progress_bar::ProgressBar;
 /// labels the progress display, for example `reading`.
 ///
 /// # Errors
-/// The errors of `reader` and `each`, and [`Error::Interrupted`] if `shutdown` completes.
+/// The errors of `reader` and `each`, and [`Error::Interrupted`] if the task is stopped.
 pub(crate) async fn read_events(
     range: Range,
     reader: &mut RangeReader,
     verb: &'static str,
-    shutdown: impl Future<Output = ()>,
+    context: &Context,
     mut each: impl FnMut(&Event) -> Result<bool, Error>,
 ) -> Result<u64, Error> {
     let each_batch = |batch: EventBatch| {
@@ -33,7 +32,7 @@ pub(crate) async fn read_events(
         }
         Ok(true)
     };
-    read_batches(range, reader, verb, shutdown, each_batch).await
+    read_batches(range, reader, verb, context, each_batch).await
 }
 
 /// Like [`read_events`], but calls `each` for every batch.
@@ -41,16 +40,15 @@ pub(crate) async fn read_batches(
     range: Range,
     reader: &mut RangeReader,
     verb: &'static str,
-    shutdown: impl Future<Output = ()>,
+    context: &Context,
     mut each: impl FnMut(EventBatch) -> Result<bool, Error>,
 ) -> Result<u64, Error> {
     let mut progress = ProgressBar::new(range, verb);
     let mut counts = Counts::default();
     let mut first_commit_ts = None;
-    tokio::pin!(shutdown);
     loop {
         let batch = tokio::select! {
-            () = &mut shutdown => {
+            () = context.stopped() => {
                 return Err(Error::Interrupted { position: reader.position(), through: range.through });
             }
             batch = reader.next() => batch?,

@@ -3,12 +3,12 @@
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use binlog_catalog::Event;
 use binlog_sink::{SESSION_SQL, SqlDialect, render_ddl_sql, render_dml_sql};
 use binlog_types::{JobId, Range, RecordId, utc};
 
+use crate::context::Context;
 use crate::error::Error;
 use crate::masks::EventMask;
 
@@ -27,16 +27,9 @@ pub enum Format {
     Nothing,
 }
 
-/// Whether [`Format::Csv`] stands for `-format csv-excel`. The library's formats cannot gain one.
-static IS_CSV_FOR_SPREADSHEETS: AtomicBool = AtomicBool::new(false);
-
-/// Makes [`Format::Csv`] stand for `-format csv-excel` in this process.
-pub fn set_csv_for_spreadsheets(is_on: bool) {
-    IS_CSV_FOR_SPREADSHEETS.store(is_on, Ordering::Relaxed);
-}
-
 pub(crate) struct TextWriter {
     format: Format,
+    is_for_spreadsheets: bool,
     /// The path of the file, or `stdout`.
     output_name: String,
     out: Box<dyn Write + Send>,
@@ -46,16 +39,23 @@ pub(crate) struct TextWriter {
 }
 
 impl TextWriter {
-    pub(crate) fn open(format: Format, path: &Path) -> Result<Self, Error> {
+    pub(crate) fn open(format: Format, path: &Path, context: &Context) -> Result<Self, Error> {
         let (out, output_name) = open(path)?;
-        Ok(TextWriter { format, output_name, out, mask: EventMask::installed(), open_transaction: None })
+        Ok(TextWriter {
+            format,
+            is_for_spreadsheets: context.is_csv_for_spreadsheets,
+            output_name,
+            out,
+            mask: EventMask::installed(),
+            open_transaction: None,
+        })
     }
 
     /// Writes the header, which depends on the format.
     pub(crate) fn write_header(&mut self, range: Range) -> Result<(), Error> {
         let text = match self.format {
             // By this mark, Excel recognises UTF-8.
-            Format::Csv if IS_CSV_FOR_SPREADSHEETS.load(Ordering::Relaxed) => {
+            Format::Csv if self.is_for_spreadsheets => {
                 format!("\u{feff}{}", binlog_render::Format::Csv.header())
             }
             Format::Csv => binlog_render::Format::Csv.header().to_owned(),
@@ -73,7 +73,7 @@ impl TextWriter {
             let result = match self.format {
                 Format::Print => binlog_render::Format::Print.write(&mut self.out, event),
                 Format::Json => binlog_render::Format::Json.write(&mut self.out, event),
-                Format::Csv if IS_CSV_FOR_SPREADSHEETS.load(Ordering::Relaxed) => {
+                Format::Csv if self.is_for_spreadsheets => {
                     binlog_render::write_spreadsheet_csv(&mut self.out, event)
                 }
                 Format::Csv => binlog_render::Format::Csv.write(&mut self.out, event),

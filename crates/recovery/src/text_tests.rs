@@ -6,6 +6,8 @@ use binlog_sink::SqlDialect;
 use binlog_types::{CommitTs, Gap, SchemaVersion, SourceGap, StartTs};
 
 use super::{Format, TextWriter};
+use crate::action_log::ActionLog;
+use crate::context::Context;
 use crate::error::Error;
 use crate::restore::run::restore;
 use crate::restore::settings::{DestinationSettings, RestoreSettings};
@@ -21,7 +23,9 @@ async fn printed_files(name: &str) -> Vec<u8> {
     let dir = tempfile::tempdir().unwrap();
     binlog_testkit::fixtures::unpack_drainer_files(name, dir.path()).unwrap();
     let out = dir.path().join("printed.txt");
-    restore(&print_files(dir.path(), out.clone()), std::future::pending()).await.unwrap();
+    restore(&print_files(dir.path(), out.clone()), &Context::default(), &mut ActionLog::new(None))
+        .await
+        .unwrap();
     std::fs::read(out).unwrap()
 }
 
@@ -37,7 +41,7 @@ async fn a_corrupt_record_is_skipped_only_with_allow_gaps() {
     let print = async |allow_gaps: bool| {
         let mut settings = print_files(dir.path(), dir.path().join(format!("{allow_gaps}.txt")));
         settings.range.allow_gaps = allow_gaps;
-        restore(&settings, std::future::pending()).await
+        restore(&settings, &Context::default(), &mut ActionLog::new(None)).await
     };
     let error = format!("{:#}", anyhow::Error::from(print(false).await.unwrap_err()));
     assert!(error.contains("is corrupt"), "{error}");
@@ -75,7 +79,8 @@ fn sql_commits_only_whole_transactions() {
     };
     let sql = |name: &str, events: &[Event], end: fn(&mut TextWriter) -> Result<(), Error>| {
         let path = dir.path().join(name);
-        let mut writer = TextWriter::open(Format::Sql(SqlDialect::MySql), &path).unwrap();
+        let mut writer =
+            TextWriter::open(Format::Sql(SqlDialect::MySql), &path, &Context::default()).unwrap();
         writer.write(events).unwrap();
         end(&mut writer).unwrap();
         std::fs::read_to_string(path).unwrap()

@@ -8,9 +8,11 @@ use std::path::Path;
 
 use binlog_types::Range;
 
-pub(crate) use self::writer::{ChangeWriter, Rows};
+use crate::context::Context;
 use crate::error::Error;
 use crate::text::{Format, TextWriter};
+
+pub(crate) use self::writer::{ChangeWriter, Rows};
 
 /// The form in which `look` and `diff` write changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,13 +35,14 @@ pub(crate) fn open(
     rows: Rows,
     range: Range,
     temp_dir: &Path,
+    context: &Context,
 ) -> Result<Box<dyn ChangeWriter>, Error> {
     let format = match format {
         ChangeFormat::Description => Format::Print,
         ChangeFormat::Text(format) => format,
         ChangeFormat::Parquet => return parquet::open(path, rows, range, temp_dir),
     };
-    let mut writer = TextWriter::open(format, path)?;
+    let mut writer = TextWriter::open(format, path, context)?;
     writer.write_header(range)?;
     Ok(Box::new(writer))
 }

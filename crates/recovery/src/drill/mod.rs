@@ -12,13 +12,11 @@ mod scratch_file;
 mod settings;
 
 use std::fmt;
-use std::future::Future;
-use std::pin::Pin;
 use std::time::Duration;
 
 use binlog_catalog::Event;
 use binlog_database::{Destination, Session};
-use binlog_formats::backup::{Backup, BackupFiles, BackupKind, DumpForm};
+use binlog_formats::backup::{Backup, BackupFiles, BackupKind};
 use binlog_range::{CheckedRange, Error as RangeError, RangeSettings};
 use binlog_types::{CommitTs, Ts};
 use tokio::time::Instant;
@@ -28,8 +26,9 @@ use self::metrics::DrillMetrics;
 use self::scratch::Scratch;
 use self::scratch_file::ScratchFile;
 use crate::action_log::ActionLog;
+use crate::context::Context;
 use crate::error::Error;
-use crate::load::load_and_restore;
+use crate::load::restore_with_backup;
 use crate::prove::{ProveReport, ProveSettings};
 use crate::read_events::read_events;
 use crate::restore::settings::{BackupToLoad, DestinationSettings, RestoreSettings};
@@ -68,26 +67,17 @@ impl fmt::Display for DrillReport {
 
 /// Restores into a scratch database, compares it with the binlogs, and deletes it. Writes the metrics even if the drill
 /// fails.
+/// Adds an entry to `log` before it changes the destination.
 ///
 /// # Errors
 /// Any [`Error`] that a restore can return. Differences are listed in the report, not returned as errors.
 pub async fn drill(
     settings: &DrillSettings,
-    shutdown: impl Future<Output = ()>,
-) -> Result<DrillReport, Error> {
-    Box::pin(drill_with_log(settings, &DumpForm::default(), shutdown, &mut ActionLog::new(None))).await
-}
-
-/// Like [`drill`], but adds an entry to `log` before restoring into the server.
-pub async fn drill_with_log(
-    settings: &DrillSettings,
-    form: &DumpForm,
-    shutdown: impl Future<Output = ()>,
+    context: &Context,
     log: &mut ActionLog,
 ) -> Result<DrillReport, Error> {
     let started_at = Instant::now();
-    tokio::pin!(shutdown);
-    let mut result = Box::pin(run(settings, form, shutdown, log)).await;
+    let mut result = Box::pin(run(settings, context, log)).await;
     let duration = started_at.elapsed();
     let mut metrics = DrillMetrics {
         ended_at: Ts::compose(settings.now.physical() + duration.as_millis() as u64, 0),
@@ -110,12 +100,7 @@ pub async fn drill_with_log(
     result
 }
 
-async fn run(
-    settings: &DrillSettings,
-    form: &DumpForm,
-    mut shutdown: Pin<&mut impl Future<Output = ()>>,
-    log: &mut ActionLog,
-) -> Result<DrillReport, Error> {
+async fn run(settings: &DrillSettings, context: &Context, log: &mut ActionLog) -> Result<DrillReport, Error> {
     let mut range = settings.range.clone();
     let checked_range = Box::pin(open_range(settings, &mut range)).await?;
     let mut base = BaseTables::default();
@@ -124,7 +109,7 @@ async fn run(
         base.add_event(event);
         Ok(true)
     };
-    Box::pin(read_events(checked_range.range, &mut reader, "reading", shutdown.as_mut(), each)).await?;
+    Box::pin(read_events(checked_range.range, &mut reader, "reading", context, each)).await?;
     drop(reader);
     // Pin the end, so that the restore and the comparison read the same range even if new binlogs arrive.
     range.bounds.through = Some(checked_range.range.through);
@@ -143,7 +128,7 @@ async fn run(
             let file = ScratchFile::create(directory)
                 .map_err(|source| Error::TemporaryFile { directory: directory.clone(), source })?;
             let destination = Destination::Sqlite(file.path());
-            Box::pin(rehearse(settings, form, range, base, destination, shutdown)).await?
+            Box::pin(rehearse(settings, range, base, destination, context)).await?
         }
         Some(server) => {
             let mut databases = base.databases.clone();
@@ -160,7 +145,7 @@ async fn run(
                 databases.iter().filter_map(|name| Some(range.renames.new_name(name)?.to_string())).collect();
             let scratch = Scratch::reserve(server, &names).await?;
             log.begin(checked_range.range).await;
-            let result = Box::pin(rehearse(settings, form, range, base, server.clone(), shutdown)).await;
+            let result = Box::pin(rehearse(settings, range, base, server.clone(), context)).await;
             // If both the rehearsal and the cleanup fail, return the rehearsal's error.
             let removed = scratch.remove().await;
             let report = result?;
@@ -203,11 +188,10 @@ fn backup_databases(backup: &BackupToLoad, tso: CommitTs) -> Result<Vec<String>,
 /// Restores into the scratch database, and compares it.
 async fn rehearse(
     settings: &DrillSettings,
-    form: &DumpForm,
     range: RangeSettings,
     base: BaseTables,
     destination: Destination,
-    mut shutdown: Pin<&mut impl Future<Output = ()>>,
+    context: &Context,
 ) -> Result<ProveReport, Error> {
     let database = DestinationSettings::Database(Box::new(destination.clone()));
     let restore = RestoreSettings {
@@ -223,9 +207,9 @@ async fn rehearse(
         refuse_tidb(&destination).await?;
         base.create(&destination, &range.renames, restore.source_compares_bytes().await?).await?;
     }
-    Box::pin(load_and_restore(&restore, form, shutdown.as_mut(), &mut ActionLog::new(None))).await?;
+    Box::pin(restore_with_backup(&restore, context, &mut ActionLog::new(None))).await?;
     let comparison = ProveSettings { range, destination: Some(destination), memory: settings.memory.clone() };
-    Box::pin(crate::prove(&comparison, shutdown)).await
+    Box::pin(crate::prove(&comparison, context)).await
 }
 
 /// Fails if the destination is TiDB. The sink sends TiDB the original DDL text. Without a full backup, there is no such

@@ -7,8 +7,6 @@ mod br;
 mod decision;
 mod plan;
 
-use std::future::Future;
-
 use binlog_database::Destination;
 use binlog_formats::backup::DumpForm;
 use binlog_range::CheckedRange;
@@ -19,37 +17,29 @@ use binlog_types::Range;
 use self::decision::Decision;
 use self::plan::LoadPlan;
 use crate::action_log::ActionLog;
+use crate::context::Context;
 use crate::error::Error;
 use crate::live::LiveDataCheck;
 use crate::restore::plan::Plan;
-use crate::restore::run::restore_with_log;
+use crate::restore::run::restore;
 use crate::restore::settings::RestoreSettings;
 use crate::restore::table::RestoreTable;
 use crate::summary::Summary;
 
 /// Loads the full backup that the settings name, unless the destination has it already. Then restores the range, as [`crate::restore`] does.
+/// Adds an entry to `log` before it changes the destination.
 ///
 /// # Errors
 /// As [`crate::restore`]. After an error, the same command resumes the load.
 pub async fn restore_with_backup(
     settings: &RestoreSettings,
-    shutdown: impl Future<Output = ()>,
-) -> Result<Summary, Error> {
-    Box::pin(load_and_restore(settings, &DumpForm::default(), shutdown, &mut ActionLog::new(None))).await
-}
-
-/// Like [`restore_with_backup`], but adds an entry to `log` before changing the destination.
-pub async fn load_and_restore(
-    settings: &RestoreSettings,
-    form: &DumpForm,
-    shutdown: impl Future<Output = ()>,
+    context: &Context,
     log: &mut ActionLog,
 ) -> Result<Summary, Error> {
     let (Some(backup), Some(destination)) = (&settings.backup, settings.database()) else {
-        return Box::pin(restore_with_log(settings, shutdown, log)).await;
+        return Box::pin(restore(settings, context, log)).await;
     };
     settings.check_stop()?;
-    tokio::pin!(shutdown);
     let mut settings = settings.clone();
     let plan = LoadPlan::open(&settings, backup, destination).await?;
     tracing::info!("{}", plan.description());
@@ -60,12 +50,12 @@ pub async fn load_and_restore(
         // `check_range` has logged these notes. Do not log them again.
         settings.range.bounds.notes.clear();
         tokio::select! {
-            loaded = Box::pin(load(&settings, &plan, destination, form.clone(), omissions.clone())) => loaded?,
-            () = shutdown.as_mut() => return Err(Error::LoadInterrupted),
+            loaded = Box::pin(load(&settings, &plan, destination, context.dump_form.clone(), omissions.clone())) => loaded?,
+            () = context.stopped() => return Err(Error::LoadInterrupted),
         }
         settings.is_newly_loaded = true;
     }
-    let mut summary = match Box::pin(restore_with_log(&settings, shutdown, log)).await {
+    let mut summary = match Box::pin(restore(&settings, context, log)).await {
         Err(Error::LiveDestination { rows }) if settings.is_newly_loaded => {
             let why = format!(
                 "it lacks rows that the binlogs change, or has other values: {rows}. Was it made with --no-data, --where or \
@@ -86,19 +76,16 @@ pub async fn load_and_restore(
 ///
 /// # Errors
 /// As [`crate::plan`].
-pub async fn plan_with_backup(
-    settings: &RestoreSettings,
-    shutdown: impl Future<Output = ()>,
-) -> Result<Plan, Error> {
+pub async fn plan_with_backup(settings: &RestoreSettings, context: &Context) -> Result<Plan, Error> {
     let (Some(backup), Some(destination)) = (&settings.backup, settings.database()) else {
-        return Box::pin(crate::plan(settings, shutdown)).await;
+        return Box::pin(crate::plan(settings, context)).await;
     };
     let load = LoadPlan::open(settings, backup, destination).await;
     let mut settings = settings.clone();
     if let Ok(load) = &load {
         settings.loaded_tables = load.table_names();
     }
-    let mut plan = Box::pin(crate::plan(&settings, shutdown)).await?;
+    let mut plan = Box::pin(crate::plan(&settings, context)).await?;
     match load {
         Ok(load) => plan.backup_lines.push(load.description()),
         Err(refusal) => plan.refusals.insert(0, refusal.to_string()),

@@ -13,8 +13,6 @@ mod files;
 mod lineage;
 mod report;
 
-use std::future::Future;
-
 use binlog_catalog::{Event, TableFilter};
 use binlog_changes::MemoryLimits;
 use binlog_database::{Destination, Session};
@@ -24,6 +22,7 @@ use binlog_sink::Doubts;
 use binlog_snapshot::SCHEMA;
 use binlog_types::Doubt;
 
+use crate::context::Context;
 use crate::error::Error;
 use crate::read_events::{follow_batch, read_batches};
 use crate::summary::Summary;
@@ -49,10 +48,7 @@ pub struct ProveSettings {
 ///
 /// # Errors
 /// [`Error`] if the range or the destination cannot be read. Differences are not errors: the report lists them.
-pub async fn prove(
-    settings: &ProveSettings,
-    shutdown: impl Future<Output = ()>,
-) -> Result<ProveReport, Error> {
+pub async fn prove(settings: &ProveSettings, context: &Context) -> Result<ProveReport, Error> {
     if let Some(Destination::Sqlite(path)) = &settings.destination
         && !path.is_file()
     {
@@ -61,9 +57,8 @@ pub async fn prove(
     let range = CheckedRange::open(&settings.range).await?;
     let position = range.range.through;
     let mut report = ProveReport::new(Summary::new(&range));
-    tokio::pin!(shutdown);
     let Some(destination) = &settings.destination else {
-        read_range(&range, shutdown, &mut report, |_| Ok(())).await?;
+        read_range(&range, context, &mut report, |_| Ok(())).await?;
         return Ok(report);
     };
     // With renames, do not filter again: the filter has the old database names, but the events have the new ones. The
@@ -79,13 +74,13 @@ pub async fn prove(
             files::add_to_lineage(&mut lineage, event);
             Ok(())
         };
-        read_range(&range, shutdown.as_mut(), &mut report, each).await?;
+        read_range(&range, context, &mut report, each).await?;
         let mapper = FileMapper::open(lineage, &mut session, &filter, &mut expected).await;
         let mut mapper = mapper.map_err(Error::sink(position))?;
         let each = |event: &Event| mapper.add_event(event, &mut expected);
-        read_range(&range, shutdown, &mut ProveReport::new(Summary::new(&range)), each).await?;
+        read_range(&range, context, &mut ProveReport::new(Summary::new(&range)), each).await?;
     } else {
-        read_range(&range, shutdown, &mut report, |event| expected.add_event(event)).await?;
+        read_range(&range, context, &mut report, |event| expected.add_event(event)).await?;
     }
     // The reasons may lie before the range, or in what the destination did with its DDL.
     for (schema, checkpoint) in [(SCHEMA, "checkpoint"), ("tidb_binlog", "checkpoint")] {
@@ -106,7 +101,7 @@ pub async fn prove(
 /// Calls `each` for every event of the range, and adds the event to the report.
 async fn read_range(
     range: &CheckedRange,
-    shutdown: impl Future<Output = ()>,
+    context: &Context,
     report: &mut ProveReport,
     mut each: impl FnMut(&Event) -> Result<(), Error>,
 ) -> Result<(), Error> {
@@ -123,7 +118,7 @@ async fn read_range(
         }
         Ok(true)
     };
-    read_batches(range.range, &mut reader, "reading", shutdown, add_batch).await?;
+    read_batches(range.range, &mut reader, "reading", context, add_batch).await?;
     report.summary.add_doubts(&doubts);
     report.summary.gaps.extend_from_slice(reader.gaps());
     Ok(())

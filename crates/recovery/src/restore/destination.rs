@@ -11,6 +11,7 @@ use super::database::DatabaseWriter;
 use super::range_start::RangeStart;
 use super::settings::{DestinationSettings, RestoreSettings};
 use super::state::{RestoreState, ResumePoint};
+use crate::context::Context;
 use crate::error::Error;
 use crate::read_events::follow_batch;
 use crate::text::TextWriter;
@@ -28,13 +29,14 @@ impl RestoreOutput {
         settings: &RestoreSettings,
         database: Option<(RestoreState, ResumePoint)>,
         range: &CheckedRange,
+        context: &Context,
     ) -> Result<Self, Error> {
         if let Some((state, resume_point)) = database {
             let writer = Box::pin(DatabaseWriter::open(settings, state, resume_point, range)).await?;
             return Ok(RestoreOutput::Database(Box::new(writer)));
         }
         let mut writer = match &settings.destination {
-            DestinationSettings::Text { format, path } => TextWriter::open(*format, path)?,
+            DestinationSettings::Text { format, path } => TextWriter::open(*format, path, context)?,
             DestinationSettings::Database(_) => return Err(Error::ContinueNeedsDatabase),
         };
         writer.write_header(range.range)?;

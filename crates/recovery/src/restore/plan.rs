@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::future::Future;
 use std::time::Duration;
 
 use binlog_catalog::{ChangeKind, Chunk, Event, Row, Transaction, Value};
@@ -14,6 +13,7 @@ use super::next_ddl::NextDdlFinder;
 use super::requirements::DestinationRequirements;
 use super::settings::RestoreSettings;
 use super::state::{RestorePreview, continue_after};
+use crate::context::Context;
 use crate::counts::RowCounts;
 use crate::error::Error;
 use crate::live::LiveDataCheck;
@@ -65,7 +65,7 @@ pub struct TableChanges {
 ///
 /// # Errors
 /// [`Error`] if the source or the destination cannot be read.
-pub async fn plan(settings: &RestoreSettings, shutdown: impl Future<Output = ()>) -> Result<Plan, Error> {
+pub async fn plan(settings: &RestoreSettings, context: &Context) -> Result<Plan, Error> {
     let started = Instant::now();
     let allow_gaps = settings.range.allow_gaps;
     let preview = RestorePreview::open(settings).await?;
@@ -123,7 +123,7 @@ pub async fn plan(settings: &RestoreSettings, shutdown: impl Future<Output = ()>
             }
             Ok(true)
         };
-        let skipped = read_events(checked_range.range, &mut reader, "planning", shutdown, each).await?;
+        let skipped = read_events(checked_range.range, &mut reader, "planning", context, each).await?;
         plan.summary.counts.skipped = skipped;
         if let Some((commit_ts, _)) = &next_ddl {
             plan.summary.range.through = commit_ts.ts().prev().into();

@@ -1,7 +1,5 @@
 //! `reparo` without a command: restores a range of binlogs.
 
-use std::future::Future;
-
 use binlog_catalog::Event;
 use binlog_changes::LastImages;
 use binlog_pull::EventBatch;
@@ -16,6 +14,7 @@ use super::range_start::RangeStart;
 use super::settings::RestoreSettings;
 use super::state::{RestoreState, ResumePoint, continue_after};
 use crate::action_log::ActionLog;
+use crate::context::Context;
 use crate::counts::Counts;
 use crate::error::Error;
 use crate::live::LiveDataCheck;
@@ -23,26 +22,18 @@ use crate::progress_bar::ProgressBar;
 use crate::read_events::read_batches;
 use crate::summary::Summary;
 
-/// Restores a range. Ends early, with an error, when `shutdown` completes.
+/// Restores a range. Ends early, with an error, when a stop completes.
+/// Adds an entry to `log` before it changes the destination.
 ///
 /// # Errors
 /// Any [`Error`]. [`Error::Interrupted`] and [`Error::Sink`] say up to which position everything is restored.
 pub async fn restore(
     settings: &RestoreSettings,
-    shutdown: impl Future<Output = ()>,
-) -> Result<Summary, Error> {
-    Box::pin(restore_with_log(settings, shutdown, &mut ActionLog::new(None))).await
-}
-
-/// Like [`restore`], and also notes in `log` when it begins to change the destination.
-pub(crate) async fn restore_with_log(
-    settings: &RestoreSettings,
-    shutdown: impl Future<Output = ()>,
+    context: &Context,
     log: &mut ActionLog,
 ) -> Result<Summary, Error> {
     let started = Instant::now();
     settings.check_stop()?;
-    tokio::pin!(shutdown);
     let mut state = if settings.continue_last { RestoreState::open(settings).await? } else { None };
     let start = match &state {
         Some(state) => Some(continue_after(&state.last_restore)?),
@@ -88,11 +79,11 @@ pub(crate) async fn restore_with_log(
     // the range.
     let mut range_start = None;
     if let Some(live_check) = live_check.filter(|_| resumed_after.is_none() && !range.is_empty()) {
-        let check = check_destination(settings, &checked_range, live_check, shutdown.as_mut());
+        let check = check_destination(settings, &checked_range, live_check, context);
         range_start = Box::pin(check).await?;
     }
     log.begin(summary.range).await;
-    let mut destination = Box::pin(RestoreOutput::open(settings, database, &checked_range)).await?;
+    let mut destination = Box::pin(RestoreOutput::open(settings, database, &checked_range, context)).await?;
     let doubts = destination.doubts();
     if let Some(range_start) = range_start {
         summary.counts = range_start.counts;
@@ -113,7 +104,7 @@ pub(crate) async fn restore_with_log(
     } else {
         let mut reader = checked_range.open_reader().await?;
         let mut progress = ProgressBar::new(range, "restoring");
-        let result = Box::pin(restorer.run(&mut reader, &mut destination, &mut progress, shutdown)).await;
+        let result = Box::pin(restorer.run(&mut reader, &mut destination, &mut progress, context)).await;
         progress.finish();
         summary.gaps.extend_from_slice(reader.gaps());
         result
@@ -148,7 +139,7 @@ async fn check_destination(
     settings: &RestoreSettings,
     range: &CheckedRange,
     mut live_check: LiveDataCheck,
-    shutdown: impl Future<Output = ()>,
+    context: &Context,
 ) -> Result<Option<RangeStart>, Error> {
     let mut next_ddl_finder = NextDdlFinder::new(settings.until_next_ddl);
     // No earlier run has applied anything.
@@ -168,7 +159,7 @@ async fn check_destination(
             None => Ok(true),
         }
     };
-    read_batches(range.range, &mut reader, "comparing with the destination", shutdown, each).await?;
+    read_batches(range.range, &mut reader, "comparing with the destination", context, each).await?;
     drop(reader);
     live_check.finish().await?;
     Ok(range_start.and_then(RangeStart::finish))
@@ -194,9 +185,8 @@ impl Restorer<'_> {
         reader: &mut RangeReader,
         destination: &mut RestoreOutput,
         progress: &mut ProgressBar,
-        shutdown: impl Future<Output = ()>,
+        context: &Context,
     ) -> Result<CommitTs, Error> {
-        tokio::pin!(shutdown);
         let mut saved_gaps = 0;
         loop {
             let interrupted = Error::Interrupted {
@@ -205,7 +195,7 @@ impl Restorer<'_> {
             };
             let mut batch = loop {
                 tokio::select! {
-                    () = &mut shutdown => return Err(interrupted),
+                    () = context.stopped() => return Err(interrupted),
                     batch = reader.next() => match batch {
                         // The reader may be waiting for memory that the destination still uses.
                         Err(binlog_range::Error::Stalled { .. }) if destination.is_writing() => {}
@@ -244,7 +234,7 @@ impl Restorer<'_> {
             };
             // This may take minutes, because it may write all the rows collected so far.
             tokio::select! {
-                () = &mut shutdown => return Err(interrupted),
+                () = context.stopped() => return Err(interrupted),
                 written = write => written?,
             }
             progress.update(self.counts, self.first_commit_ts, position);

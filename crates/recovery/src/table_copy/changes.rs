@@ -12,6 +12,7 @@ use binlog_types::{CommitTs, SourceGap, local_time};
 use tokio::time::Instant;
 
 use super::settings::TableCopySettings;
+use crate::context::Context;
 use crate::counts::RowCounts;
 use crate::error::Error;
 use crate::flashback;
@@ -95,8 +96,7 @@ impl LaterChanges {
                 }
                 Ok(replacement.is_none())
             };
-            read_events(range, &mut reader, "reading the later changes", std::future::pending(), each)
-                .await?;
+            read_events(range, &mut reader, "reading the later changes", &Context::default(), each).await?;
         }
         if let Some(Replacement { table, cause, commit_ts }) = replacement {
             let advice = flashback::advice_for_lost_table(&settings.range, &table, cause, commit_ts).await;

@@ -11,8 +11,6 @@ mod changes;
 mod report;
 mod settings;
 
-use std::future::Future;
-
 use binlog_snapshot::{
     CopyTarget, CopyWriter, KeptVersions, SnapshotReader, SourceTable, TableSize, copy_names,
     read_before_drops,
@@ -21,6 +19,7 @@ use binlog_types::{ByteSize, CommitTs, Range, local_time};
 use tokio::time::Instant;
 
 use crate::action_log::ActionLog;
+use crate::context::Context;
 use crate::error::Error;
 use crate::restore::table::RestoreTable;
 use changes::LaterChanges;
@@ -31,26 +30,19 @@ pub use settings::TableCopySettings;
 /// Used to estimate the time. The real speed depends on the servers.
 const ASSUMED_ROWS_PER_SECOND: u64 = 50_000;
 
-/// Copies the selected tables. If `shutdown` interrupts the copy, the next run deletes the incomplete tables.
+/// Copies the selected tables. If a stop interrupts the copy, the next run deletes the incomplete tables.
+/// Adds an entry to `log` before it changes the destination.
 ///
 /// # Errors
 /// [`Error::TableReplaced`], [`Error::LiveTableDiffers`] and [`Error::NotTakenBack`] if the state at the moment is not known.
 /// [`Error::CopyExists`] if a table of that name exists. Any [`Error`] if a database or the binlogs cannot be read.
 pub async fn copy_tables(
     settings: &TableCopySettings,
-    shutdown: impl Future<Output = ()>,
-) -> Result<TableCopyReport, Error> {
-    Box::pin(copy_tables_with_log(settings, shutdown, &mut ActionLog::new(None))).await
-}
-
-/// Like [`copy_tables`], but adds an entry to `log` before writing the copies.
-pub async fn copy_tables_with_log(
-    settings: &TableCopySettings,
-    shutdown: impl Future<Output = ()>,
+    context: &Context,
     log: &mut ActionLog,
 ) -> Result<TableCopyReport, Error> {
     tokio::select! {
-        () = shutdown => Err(Error::CopyInterrupted),
+        () = context.stopped() => Err(Error::CopyInterrupted),
         report = Box::pin(copy(settings, log)) => report,
     }
 }

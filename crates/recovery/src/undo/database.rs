@@ -3,9 +3,6 @@
 //! An interrupted undo in parts saves its range, and reads the same binlogs again when it resumes. So it plans the same
 //! changes, and can skip those that are done.
 
-use std::future::Future;
-use std::pin::Pin;
-
 use binlog_catalog::TableRef;
 use binlog_database::{Destination, Session};
 use binlog_range::RangeSettings;
@@ -22,6 +19,7 @@ use super::settings::UndoSettings;
 use super::undo_table::UndoTable;
 use super::{foreign_keys, one_transaction};
 use crate::advice;
+use crate::context::Context;
 use crate::error::Error;
 use crate::live::is_source;
 
@@ -106,14 +104,12 @@ impl UndoInDatabase {
         mut self,
         mut plan: UndoPlan,
         settings: &UndoSettings,
-        shutdown: Pin<&mut impl Future<Output = ()>>,
+        context: &Context,
     ) -> Result<UndoReport, Error> {
         foreign_keys::add_notes(&mut self.table.session, plan.report_mut()).await;
         match settings.batch_rows {
-            None if !settings.dry_run => {
-                Box::pin(self.run_in_one_transaction(plan, settings, shutdown)).await
-            }
-            rows_per_part => Box::pin(self.run_in_parts(plan, settings, rows_per_part, shutdown)).await,
+            None if !settings.dry_run => Box::pin(self.run_in_one_transaction(plan, settings, context)).await,
+            rows_per_part => Box::pin(self.run_in_parts(plan, settings, rows_per_part, context)).await,
         }
     }
 
@@ -122,7 +118,7 @@ impl UndoInDatabase {
         mut self,
         plan: UndoPlan,
         settings: &UndoSettings,
-        shutdown: Pin<&mut impl Future<Output = ()>>,
+        context: &Context,
     ) -> Result<UndoReport, Error> {
         let mut report = plan.report().clone();
         let total = report.changed_rows();
@@ -140,7 +136,7 @@ impl UndoInDatabase {
             Ok::<_, Error>(undo)
         };
         let mut undo = Box::pin(started).await.map_err(nothing_changed)?;
-        let written = Box::pin(one_transaction::write(plan, &mut self.table, &mut undo, shutdown)).await;
+        let written = Box::pin(one_transaction::write(plan, &mut self.table, &mut undo, context)).await;
         written.map_err(|error| undo.explain(error, ""))?;
         self.table.session.close().await;
         report.finish(undo.take_back);
@@ -154,7 +150,7 @@ impl UndoInDatabase {
         plan: UndoPlan,
         settings: &UndoSettings,
         rows_per_part: Option<usize>,
-        mut shutdown: Pin<&mut impl Future<Output = ()>>,
+        context: &Context,
     ) -> Result<UndoReport, Error> {
         let mut report = plan.report().clone();
         let mut plan = PartPlan::new(plan, rows_per_part.is_some()).map_err(|error| self.explain(error))?;
@@ -178,7 +174,7 @@ impl UndoInDatabase {
             tracing::info!("checking {} rows", undo.total - undo.done);
             let session = &mut self.table.session;
             let checked = tokio::select! {
-                () = shutdown.as_mut() => Err(UndoError::Signal.into()),
+                () = context.stopped() => Err(UndoError::Signal.into()),
                 checked = check_plan(plan, session, undo.done, settings.skip_conflicts, &mut report) => checked,
             };
             plan = checked.map_err(|error| undo.explain(error, &rows.rest_text(undo.done)))?;
@@ -207,7 +203,7 @@ impl UndoInDatabase {
         }
         let mut writer =
             PartWriter { table: self.table, undo, skip_conflicts: settings.skip_conflicts, report };
-        let result = writer.write_all(plan, rows_per_part, shutdown).await;
+        let result = writer.write_all(plan, rows_per_part, context).await;
         let PartWriter { table, undo, mut report, .. } = writer;
         result.map_err(|error| undo.explain(error, &rows.rest_text(undo.done)))?;
         table.session.close().await;

@@ -26,12 +26,18 @@ mod tables;
 mod undo_table;
 mod unique_values;
 
-use std::future::Future;
-use std::pin::Pin;
-
 use binlog_catalog::TableFilter;
 use binlog_range::{CheckedRange, RangeSettings, Selection};
 use binlog_types::{ClusterId, CommitTs, Range};
+
+use crate::action_log::ActionLog;
+use crate::advice::SourceFlags;
+use crate::context::Context;
+use crate::error::Error;
+use crate::read_events::read_events;
+use crate::text;
+use database::UndoInDatabase;
+use progress::nothing_changed;
 
 pub use builder::{UndoBuilder, UndoScope};
 pub(crate) use differences::ChangeChunks;
@@ -43,46 +49,28 @@ pub use script::write as write_undo_script;
 pub use settings::UndoSettings;
 pub(crate) use tables::FollowedTables;
 
-use database::UndoInDatabase;
-use progress::nothing_changed;
-
-use crate::action_log::ActionLog;
-use crate::advice::SourceFlags;
-use crate::error::Error;
-use crate::read_events::read_events;
-use crate::text;
-
-/// Reads the selected changes and all later ones. Then writes SQL that undoes the selected ones, or undoes them in a
-/// database.
-///
-/// # Errors
-/// [`Error`] if the binlogs cannot be read. An undo in a database always fails with an [`UndoError`] that says what has
-/// changed. When writing a SQL script, conflicts are not errors: they only appear in the report.
-pub async fn undo(settings: &UndoSettings, shutdown: impl Future<Output = ()>) -> Result<UndoReport, Error> {
-    Box::pin(undo_with_log(settings, shutdown, &mut ActionLog::new(None))).await
-}
-
 /// Reads the selected changes and all later ones, and plans the undo. Uses no database.
 ///
 /// # Errors
 /// [`Error`] if the binlogs cannot be read.
-pub async fn plan_undo(
-    settings: &UndoSettings,
-    shutdown: impl Future<Output = ()>,
-) -> Result<UndoPlan, Error> {
-    tokio::pin!(shutdown);
-    Ok(read_changes(settings, &settings.range, None, shutdown).await?.plan)
+pub async fn plan_undo(settings: &UndoSettings, context: &Context) -> Result<UndoPlan, Error> {
+    Ok(read_changes(settings, &settings.range, None, context).await?.plan)
 }
 
-/// Like [`undo`], and also notes in `log` when it begins to change the database.
-pub async fn undo_with_log(
+/// Reads the selected changes and all later ones. Then writes SQL that undoes the selected ones, or undoes them in a
+/// database.
+/// Adds an entry to `log` before it changes the destination.
+///
+/// # Errors
+/// [`Error`] if the binlogs cannot be read. An undo in a database always fails with an [`UndoError`] that says what has
+/// changed. When writing a SQL script, conflicts are not errors: they only appear in the report.
+pub async fn undo(
     settings: &UndoSettings,
-    shutdown: impl Future<Output = ()>,
+    context: &Context,
     log: &mut ActionLog,
 ) -> Result<UndoReport, Error> {
-    tokio::pin!(shutdown);
     let Some(database) = &settings.database else {
-        let mut plan = plan_undo(settings, shutdown).await?;
+        let mut plan = plan_undo(settings, context).await?;
         if let Some(warning) = plan.size_warning() {
             tracing::warn!("{warning}");
         }
@@ -95,7 +83,7 @@ pub async fn undo_with_log(
     let mut undo = Box::pin(UndoInDatabase::open(database, settings)).await.map_err(nothing_changed)?;
     let resumed_conflicts_through = undo.resumed_conflicts_through();
     let range_settings = undo.range(&settings.range);
-    let selected = read_changes(settings, &range_settings, resumed_conflicts_through, shutdown.as_mut());
+    let selected = read_changes(settings, &range_settings, resumed_conflicts_through, context);
     let SelectedChanges { plan, range, cluster } = Box::pin(selected).await.map_err(|e| undo.explain(e))?;
     undo.compare_clusters(cluster, &settings.range.cluster.tls).await;
     // When resuming, the user already accepted the conflicts at the start of the interrupted run.
@@ -106,7 +94,7 @@ pub async fn undo_with_log(
     if !settings.dry_run {
         log.begin(range).await;
     }
-    undo.run(plan, settings, shutdown).await
+    undo.run(plan, settings, context).await
 }
 
 /// The changes to undo, and where they come from.
@@ -122,7 +110,7 @@ async fn read_changes(
     settings: &UndoSettings,
     range_settings: &RangeSettings,
     conflicts_through: Option<CommitTs>,
-    shutdown: Pin<&mut impl Future<Output = ()>>,
+    context: &Context,
 ) -> Result<SelectedChanges, Error> {
     let checked_range = CheckedRange::open(range_settings).await?;
     let feed = &checked_range.feed;
@@ -150,7 +138,7 @@ async fn read_changes(
     let selection = Selection { tables: settings.range.tables.clone(), ..Selection::default() };
     let mut reader = feed.open_selective_reader(range, TableFilter::default(), selection).await?;
     let read =
-        read_events(range, &mut reader, "reading", shutdown, |event| undo.add_event(event).map(|()| true));
+        read_events(range, &mut reader, "reading", context, |event| undo.add_event(event).map(|()| true));
     read.await.map_err(|error| match error {
         Error::Interrupted { .. } => UndoError::Signal.into(),
         error => error,

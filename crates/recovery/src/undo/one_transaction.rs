@@ -1,9 +1,6 @@
 //! Undoes all changes in one transaction. The same transaction marks the undo as finished in the undo table. So after a
 //! lost connection, that table shows whether the commit succeeded.
 
-use std::future::Future;
-use std::pin::Pin;
-
 use binlog_sink::render_guarded_change;
 use tokio::sync::mpsc;
 
@@ -12,6 +9,7 @@ use super::progress::UndoProgress;
 use super::row_result::run_statement;
 use super::rows::split_copies;
 use super::undo_table::UndoTable;
+use crate::context::Context;
 use crate::error::Error;
 
 const MAX_WAITING_ROWS: usize = 256;
@@ -22,7 +20,7 @@ pub(super) async fn write(
     plan: UndoPlan,
     table: &mut UndoTable,
     undo: &mut UndoProgress,
-    shutdown: Pin<&mut impl Future<Output = ()>>,
+    context: &Context,
 ) -> Result<(), Error> {
     let position = undo.conflicts_through;
     let after = UndoProgress { done: undo.total, ..undo.clone() };
@@ -53,7 +51,7 @@ pub(super) async fn write(
     };
     let written = tokio::select! {
         biased;
-        () = shutdown => None,
+        () = context.stopped() => None,
         written = written => Some(written),
     };
     match written {

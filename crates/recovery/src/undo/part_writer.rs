@@ -2,7 +2,6 @@
 //! repeated.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
-use std::pin::Pin;
 use std::time::Duration;
 
 use binlog_sink::{BEGIN_SQL, GuardedChange, GuardedStatement, render_guarded_change};
@@ -17,6 +16,7 @@ use super::row_result::{VALUE_TAKEN, check_result, is_conflict, is_taken_value, 
 use super::rows::split_copies;
 use super::undo_table::UndoTable;
 use super::unique_values::unique_value_changes;
+use crate::context::Context;
 use crate::error::Error;
 
 /// A part ends at this size, even if it has fewer rows than `-batch` allows.
@@ -104,13 +104,13 @@ pub(super) struct PartWriter {
 }
 
 impl PartWriter {
-    /// Commits the remaining changes. Stops early if `shutdown` completes. On return, `self.undo` reflects what is
+    /// Commits the remaining changes. Stops early if the task is stopped. On return, `self.undo` reflects what is
     /// committed, even after an error.
     pub(super) async fn write_all(
         &mut self,
         plan: PartPlan,
         rows_per_part: usize,
-        mut shutdown: Pin<&mut impl Future<Output = ()>>,
+        context: &Context,
     ) -> Result<(), Error> {
         let (done, position) = (self.undo.done, self.undo.conflicts_through);
         let (sender, mut parts) = mpsc::channel(1);
@@ -132,7 +132,7 @@ impl PartWriter {
             };
             let committed = tokio::select! {
                 biased;
-                () = shutdown.as_mut() => None,
+                () = context.stopped() => None,
                 committed = commit_next => Some(committed),
             };
             match committed {

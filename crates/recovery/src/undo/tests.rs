@@ -414,17 +414,17 @@ async fn purged_binlogs_are_a_gap_in_the_report() {
     };
     // The store also has no changes of any undo.
     let of_undo = UndoSettings { undo_id: Some("undo-1".to_owned()), ..settings.clone() };
-    let unknown = undo(&of_undo, std::future::pending()).await.unwrap_err();
+    let unknown = undo(&of_undo, &Context::default(), &mut ActionLog::new(None)).await.unwrap_err();
     assert!(matches!(unknown, Error::Undo(UndoError::Unknown { .. })), "{unknown}");
     let of_transaction =
         UndoSettings { transactions: vec![crate::TransactionId::Either(7)], ..settings.clone() };
-    let unknown = undo(&of_transaction, std::future::pending()).await.unwrap_err();
+    let unknown = undo(&of_transaction, &Context::default(), &mut ActionLog::new(None)).await.unwrap_err();
     assert!(
         matches!(unknown, Error::Undo(UndoError::UnknownTransaction { ts: crate::TransactionId::Either(7) })),
         "{unknown}"
     );
 
-    let report = undo(&settings, std::future::pending()).await.unwrap();
+    let report = undo(&settings, &Context::default(), &mut ActionLog::new(None)).await.unwrap();
     let [missing] = report.gaps.as_slice() else { panic!("{report}") };
     let range = missing.gap.range;
     assert_eq!((range.after.raw(), range.through.raw()), (0, 50));

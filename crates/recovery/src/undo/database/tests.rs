@@ -5,7 +5,6 @@ mod taken_back;
 mod users;
 
 use std::path::PathBuf;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,6 +19,7 @@ use binlog_types::{SchemaVersion, TableId};
 use tokio::time::sleep;
 
 use super::*;
+use crate::context::Context;
 use crate::own_tables::UNDO;
 use crate::undo::UndoScope;
 use crate::undo::tests::{common, destination, events, fill, mark, scope, undo_of};
@@ -50,7 +50,7 @@ async fn open(settings: &UndoSettings) -> Result<UndoInDatabase, Error> {
 }
 
 async fn run(settings: &UndoSettings, plan: UndoPlan) -> Result<UndoReport, Error> {
-    open(settings).await?.run(plan, settings, pin!(std::future::pending())).await
+    open(settings).await?.run(plan, settings, &Context::default()).await
 }
 
 /// Returns why the undo did not start or did not finish, without what it says about the changes.
@@ -220,7 +220,7 @@ async fn in_tidb_an_undo_names_the_command_that_takes_it_back() {
         undo.compare_clusters(ClusterId(cluster), &TlsConfig::default()).await;
         assert_eq!(undo.has_own_binlogs, has_own_binlogs);
     }
-    let report = undo.run(plan, &settings, pin!(std::future::pending())).await.unwrap();
+    let report = undo.run(plan, &settings, &Context::default()).await.unwrap();
     let command = report.take_back.unwrap();
     assert!(command.contains(&format!("-start {} -of-undo ", through.raw() + 1)), "{command}");
     let saved = server.sql(&format!("SELECT take_back FROM {SCHEMA}.undo")).unwrap();

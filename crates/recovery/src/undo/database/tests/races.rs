@@ -82,7 +82,9 @@ async fn an_undo_in_one_transaction_says_that_it_changed_nothing() {
     // The signal comes inside the transaction.
     let mut other = add_pause(&settings).await;
     let undo = open(&settings).await.unwrap();
-    let result = undo.run(changed_emails(), &settings, pin!(wait_for_pause(&mut other))).await;
+    let context = Context::default();
+    let result =
+        context.run_until(wait_for_pause(&mut other), undo.run(changed_emails(), &settings, &context)).await;
     assert!(matches!(stopped(&result), (0, UndoError::Signal)), "{result:?}");
     assert_eq!(count(&server, "shop.users WHERE email LIKE 'old%'"), 0);
     release_pause(&mut other).await;
@@ -101,8 +103,8 @@ async fn an_undo_is_not_repeated_after_a_failed_attempt_to_take_it_back() {
     let id = server.sql(&format!("SELECT id FROM {SCHEMA}.undo")).unwrap().trim().to_owned();
     let mut back = settings.clone();
     (back.undo_id, back.selection_text, back.skip_conflicts) = (Some(id), "back".to_owned(), true);
-    let ready = pin!(std::future::ready(()));
-    open(&back).await.unwrap().run(deleted_log(), &back, ready).await.unwrap_err();
+    let stopped_at_once = &Context::stopped_at_once();
+    open(&back).await.unwrap().run(deleted_log(), &back, stopped_at_once).await.unwrap_err();
 
     let repeated = run(&settings, deleted_log()).await;
     assert!(matches!(stopped(&repeated), (0, UndoError::AlreadyRun { .. })), "{repeated:?}");
@@ -133,7 +135,7 @@ async fn two_equal_undos_do_not_both_run_if_the_first_one_loses_its_lock() {
     server.sql(&format!("KILL {}", connection.trim())).unwrap();
     run(&settings, deleted_log()).await.unwrap();
 
-    let repeated = late.run(deleted_log(), &settings, pin!(std::future::pending())).await;
+    let repeated = late.run(deleted_log(), &settings, &Context::default()).await;
     assert!(matches!(stopped(&repeated), (0, UndoError::AlreadyRun { .. })), "{repeated:?}");
     assert_eq!(count(&server, "shop.log"), USERS);
 }

@@ -86,7 +86,8 @@ pub(super) async fn run_until(
     stop: u64,
 ) -> Result<UndoReport, Error> {
     let shutdown = poll_fn(|_| if done(server) >= stop { Poll::Ready(()) } else { Poll::Pending });
-    open(settings).await?.run(plan, settings, pin!(shutdown)).await
+    let context = Context::default();
+    context.run_until(shutdown, open(settings).await?.run(plan, settings, &context)).await
 }
 
 #[tokio::test]
@@ -187,8 +188,9 @@ async fn a_signal_ends_an_undo_inside_a_part() {
     let mut other = add_pause(&settings).await;
     let undo = open(&settings).await.unwrap();
     let result = {
-        let shutdown = pin!(wait_for_pause(&mut other));
-        let result = undo.run(changed_emails(), &settings, shutdown);
+        let context = Context::default();
+        let result =
+            context.run_until(wait_for_pause(&mut other), undo.run(changed_emails(), &settings, &context));
         tokio::time::timeout(Duration::from_secs(20), result).await.expect("the signal has no effect")
     };
     assert!(matches!(stopped(&result), (100, UndoError::Signal)), "{result:?}");

@@ -1,0 +1,144 @@
+//! The commands as functions, with the signatures that are released. Each stops at a safe place when `shutdown` ends, and
+//! then returns an error that says so.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use binlog_catalog::Event;
+use binlog_recovery::{
+    ActionLog, Activity, ActivitySettings, BackupReport, BackupSettings, Context, DiffReport, DiffSettings,
+    DrillReport, DrillSettings, Error, LookSettings, LookSummary, Plan, ProveReport, ProveSettings,
+    RestoreSettings, Summary, TableCopyReport, TableCopySettings, UndoPlan, UndoReport, UndoSettings,
+};
+use binlog_types::ClockHandle;
+
+/// Set by [`LogSettings::install`](crate::LogSettings::install), because the released formats cannot gain one.
+pub(crate) static IS_CSV_FOR_SPREADSHEETS: AtomicBool = AtomicBool::new(false);
+
+pub(crate) fn context() -> Context {
+    let mut context = Context::default();
+    context.is_csv_for_spreadsheets = IS_CSV_FOR_SPREADSHEETS.load(Ordering::Relaxed);
+    context
+}
+
+/// Restores a range into a database, or writes it as text.
+pub async fn restore(
+    settings: &RestoreSettings,
+    shutdown: impl Future<Output = ()>,
+) -> Result<Summary, Error> {
+    let context = context();
+    context.run_until(shutdown, binlog_recovery::restore(settings, &context, &mut ActionLog::new(None))).await
+}
+
+/// Loads the full backup that the settings name, unless the destination has it already. Then does a [`restore`].
+pub async fn restore_with_backup(
+    settings: &RestoreSettings,
+    shutdown: impl Future<Output = ()>,
+) -> Result<Summary, Error> {
+    let context = context();
+    context
+        .run_until(
+            shutdown,
+            binlog_recovery::restore_with_backup(settings, &context, &mut ActionLog::new(None)),
+        )
+        .await
+}
+
+/// Says what a [`restore`] would do. Changes nothing.
+pub async fn plan(settings: &RestoreSettings, shutdown: impl Future<Output = ()>) -> Result<Plan, Error> {
+    let context = context();
+    context.run_until(shutdown, binlog_recovery::plan(settings, &context)).await
+}
+
+/// Says what a [`restore_with_backup`] would do. Changes nothing.
+pub async fn plan_with_backup(
+    settings: &RestoreSettings,
+    shutdown: impl Future<Output = ()>,
+) -> Result<Plan, Error> {
+    let context = context();
+    context.run_until(shutdown, binlog_recovery::plan_with_backup(settings, &context)).await
+}
+
+/// Takes changes back in a database, or writes a script that does.
+pub async fn undo(settings: &UndoSettings, shutdown: impl Future<Output = ()>) -> Result<UndoReport, Error> {
+    let context = context();
+    context.run_until(shutdown, binlog_recovery::undo(settings, &context, &mut ActionLog::new(None))).await
+}
+
+/// Reads the changes to take back. Changes nothing.
+pub async fn plan_undo(
+    settings: &UndoSettings,
+    shutdown: impl Future<Output = ()>,
+) -> Result<UndoPlan, Error> {
+    let context = context();
+    context.run_until(shutdown, binlog_recovery::plan_undo(settings, &context)).await
+}
+
+/// Copies tables of a running database, as they were at a moment.
+pub async fn copy_tables(
+    settings: &TableCopySettings,
+    shutdown: impl Future<Output = ()>,
+) -> Result<TableCopyReport, Error> {
+    let context = context();
+    context
+        .run_until(shutdown, binlog_recovery::copy_tables(settings, &context, &mut ActionLog::new(None)))
+        .await
+}
+
+/// Writes the changes of rows in commit order.
+pub async fn look(settings: &LookSettings, shutdown: impl Future<Output = ()>) -> Result<LookSummary, Error> {
+    let context = context();
+    context.run_until(shutdown, binlog_recovery::look(settings, &context)).await
+}
+
+/// Counts what changed when.
+pub async fn activity(
+    settings: &ActivitySettings,
+    shutdown: impl Future<Output = ()>,
+) -> Result<Activity, Error> {
+    let context = context();
+    context.run_until(shutdown, binlog_recovery::activity(settings, &context)).await
+}
+
+/// Writes how rows differ between the start and the end of a range.
+pub async fn diff(settings: &DiffSettings, shutdown: impl Future<Output = ()>) -> Result<DiffReport, Error> {
+    let context = context();
+    context.run_until(shutdown, binlog_recovery::diff(settings, &context)).await
+}
+
+/// Compares a database with the binlogs. A difference is no error: the report lists it.
+pub async fn prove(
+    settings: &ProveSettings,
+    shutdown: impl Future<Output = ()>,
+) -> Result<ProveReport, Error> {
+    let context = context();
+    context.run_until(shutdown, binlog_recovery::prove(settings, &context)).await
+}
+
+/// Rehearses a restore into a scratch database.
+pub async fn drill(
+    settings: &DrillSettings,
+    shutdown: impl Future<Output = ()>,
+) -> Result<DrillReport, Error> {
+    let context = context();
+    context.run_until(shutdown, binlog_recovery::drill(settings, &context, &mut ActionLog::new(None))).await
+}
+
+/// Like [`look`], but gives the changes to `each` until it returns false.
+pub async fn find_changes(
+    settings: &LookSettings,
+    shutdown: impl Future<Output = ()>,
+    each: impl FnMut(&Event) -> bool,
+) -> Result<Summary, Error> {
+    let context = context();
+    context.run_until(shutdown, binlog_recovery::find_changes(settings, &context, each)).await
+}
+
+/// Copies a running database into files.
+pub async fn backup(
+    settings: &BackupSettings,
+    clock: &ClockHandle,
+    shutdown: impl Future<Output = ()>,
+) -> Result<BackupReport, Error> {
+    let context = context();
+    context.run_until(shutdown, binlog_recovery::backup(settings, clock, &context)).await
+}
