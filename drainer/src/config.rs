@@ -1,175 +1,265 @@
-//! The drainer's settings as the user writes them. The help texts in [`crate::PROGRAM`] describe them.
+//! Declares the drainer's settings, as the user writes them.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
+use binlog_cli::declare::{in_file, integer, list, listed, section, shared, switch, text};
+use binlog_cli::shared_flags::{
+    HTTP_GUARD_ALL, HTTP_TOKEN_FILE, LOG, LOG_LEVEL, METRICS_ADDR, METRICS_INTERVAL, TLS,
+};
 use binlog_types::TlsConfig;
 use serde::Deserialize;
 
-/// All settings, merged from the defaults, the configuration file, the environment and the command line.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(rename_all = "kebab-case", default)]
-pub struct Config {
-    /// The drainer's name. Empty: `HOSTNAME:PORT`.
-    pub node_id: String,
-    /// Where to listen, as `host:port` without a scheme.
-    pub addr: String,
-    /// Where other nodes reach the drainer, as `host:port` without a scheme.
-    pub advertise_addr: String,
-    /// Directory for the drainer's own files.
-    pub data_dir: String,
-    /// How often to look for new pumps in the registry, in seconds.
-    pub detect_interval: i64,
-    /// Ignored if `cluster_dir` is set.
-    pub pd_urls: Vec<String>,
-    /// The embedded cluster's directory. Empty: the cluster has a PD.
-    pub cluster_dir: String,
-    /// debug, info, warn, error or fatal.
-    pub log_level: String,
-    /// Empty: standard error.
-    pub log_file: String,
-    /// A Prometheus Pushgateway, as `host:port`. Empty: do not push metrics.
-    #[serde(rename = "metricsaddr")]
-    pub metrics_addr: String,
-    /// The interval between pushes, in seconds. 0: do not push.
-    #[serde(rename = "metricsinterval")]
-    pub metrics_interval: i64,
-    /// Without a checkpoint, start after this commit_ts. -1: start now.
-    pub initial_commit_ts: i64,
-    /// `gzip`: ask pumps of TiDB Binlog's Go version to compress what they send. Empty: do not.
-    pub compressor: String,
-    /// After this many minutes without a transaction, `/status` reports `Synced`.
-    pub synced_check_time: i64,
-    /// Memory for binlogs that are received and not applied yet.
-    pub memory_budget: binlog_types::ByteSize,
-    /// Gaps that the operator accepts, as `PUMP:AFTER-THROUGH`.
-    pub accept_gap: Vec<String>,
-    /// New stores of pumps that the operator accepts, as `PUMP:UUID`.
-    pub accept_store: Vec<String>,
-    /// A file with the token for protected HTTP endpoints. Empty: no token is accepted.
-    pub http_token_file: String,
-    /// Whether to also protect the HTTP endpoints inherited from the Go version of TiDB Binlog ("the original").
-    pub http_guard_all: bool,
-    /// The `[security]` section.
-    pub security: TlsConfig,
-    /// The `[syncer]` section.
-    pub syncer: Syncer,
-}
+use crate::groups::{
+    CHECKPOINT, COMPATIBILITY, DESTINATION, FILTER, HTTP, KAFKA, LOOPBACK, NODE, NOT_SUPPORTED, RELAY, SOURCE,
+};
 
-impl Default for Config {
-    fn default() -> Self {
-        Config {
-            node_id: String::new(),
-            addr: String::new(),
-            advertise_addr: String::new(),
-            data_dir: "data.drainer".to_owned(),
-            detect_interval: 5,
-            pd_urls: vec!["http://127.0.0.1:2379".to_owned()],
-            cluster_dir: String::new(),
-            log_level: "info".to_owned(),
-            log_file: String::new(),
-            metrics_addr: String::new(),
-            metrics_interval: 15,
-            initial_commit_ts: -1,
-            compressor: String::new(),
-            synced_check_time: 5,
-            memory_budget: binlog_types::ByteSize::mib(64),
-            accept_gap: Vec::new(),
-            accept_store: Vec::new(),
-            http_token_file: String::new(),
-            http_guard_all: false,
-            security: TlsConfig::default(),
-            syncer: Syncer::default(),
+binlog_cli::settings! {
+    /// All settings, merged from the defaults, the configuration file, the environment and the command line.
+    #[derive(Clone, Debug)]
+    pub struct Config {
+        SOURCE => {
+            /// Addresses of PD.
+            pd_urls: Vec<String> = list("URL,…").default("http://127.0.0.1:2379"),
+            /// Run without PD: the directory that all nodes of this machine share.
+            cluster_dir: String = text("DIR"),
+            /// Without a checkpoint, replicate the transactions that committed after this TSO. -1: from now
+            /// on.
+            initial_commit_ts: i64 = integer("TSO").default("-1"),
+            /// Continue without binlogs that a pump has lost. Copy PUMP:AFTER-THROUGH from the error message.
+            accept_gap: Vec<String> = list("GAP,…"),
+            /// Read a pump although it has another store than before. Copy PUMP:UUID from the error message.
+            accept_store: Vec<String> = list("STORE,…"),
+            /// How often to look for new pumps in the registry. More than 5 counts as 5.
+            detect_interval: i64 = integer("SECONDS").default("5"),
+            /// Ask pumps of TiDB Binlog's Go version to compress what they send.
+            compressor: String = text("gzip"),
+            /// Memory for binlogs, rows and statements on their way to the destination.
+            memory_budget: binlog_types::ByteSize = text("SIZE").default("64MiB"),
+        }
+        DESTINATION => {
+            /// The `[syncer]` section.
+            syncer: Syncer = section::<Syncer>(),
+        }
+        NODE => {
+            /// The directory for this drainer's own files.
+            data_dir: String = text("DIR").default("data.drainer"),
+            /// Listen here. Default: this machine's first address, port 8249.
+            addr: String = text("HOST:PORT"),
+            /// The address under which others reach this drainer. Default: -addr.
+            advertise_addr: String = text("HOST:PORT"),
+            /// The name of this drainer. Default: HOSTNAME:PORT.
+            node_id: String = text("NAME"),
+        }
+        HTTP => {
+            /// After this time without a transaction, /status reports Synced.
+            synced_check_time: i64 = integer("MINUTES").default("5"),
+            /// A Prometheus Pushgateway, as `host:port`. Empty: do not push metrics.
+            metrics_addr as "metricsaddr": String = shared(METRICS_ADDR),
+            /// The interval between pushes, in seconds. 0: do not push.
+            metrics_interval as "metricsinterval": i64 = shared(METRICS_INTERVAL),
+            /// A file with the token for protected HTTP endpoints. Empty: no token is accepted.
+            http_token_file: String = shared(HTTP_TOKEN_FILE),
+            /// Whether to also protect the HTTP endpoints inherited from the Go version of TiDB Binlog ("the
+            /// original").
+            http_guard_all: bool = shared(HTTP_GUARD_ALL),
+        }
+        LOG => {
+            /// debug, info, warn, error or fatal.
+            log_level: String = shared(LOG_LEVEL),
+            /// Empty: standard error.
+            log_file: String = listed(),
+        }
+        TLS => {
+            /// The `[security]` section.
+            security: TlsConfig = listed(),
         }
     }
-}
 
-/// The `[syncer]` section.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(rename_all = "kebab-case", default, deny_unknown_fields)]
-pub struct Syncer {
-    /// SQL modes for the destination's sessions, in addition to those that the drainer needs.
-    pub sql_mode: Option<String>,
-    /// Skip the transactions and DDLs with these commit_ts.
-    pub ignore_txn_commit_ts: Vec<i64>,
-    /// Do not replicate these databases.
-    pub ignore_schemas: Vec<String>,
-    /// The maximum number of rows in one statement.
-    pub txn_batch: i64,
-    /// For bidirectional replication: mark all written changes, and skip changes that carry the mark of `channel_id`.
-    pub loopback_control: bool,
-    /// Replicate DDLs.
-    pub sync_ddl: bool,
-    /// How long dropped and truncated tables are kept for RECOVER and FLASHBACK, e.g. `24h`. Empty: they are
-    /// deleted at once.
-    pub recycle_bin: String,
-    /// How to treat DDLs of an unknown kind: `store`, `skip` or `stop`.
-    pub unknown_ddl: String,
-    /// The channel of `loopback_control`.
-    pub channel_id: i64,
-    /// The number of connections that write in parallel.
-    pub worker_count: i64,
-    /// Databases to replicate. If this and `replicate_do_table` are empty: all.
-    pub replicate_do_db: Vec<String>,
-    /// Tables to replicate.
-    pub replicate_do_table: Vec<TableName>,
-    /// Do not replicate these tables.
-    pub ignore_table: Vec<TableName>,
-    /// mysql, tidb or sqlite.
-    #[serde(deserialize_with = "binlog_cli::lower_case")]
-    pub db_type: String,
-    /// The opposite of `enable_dispatch`. Takes precedence if both are set.
-    pub disable_dispatch: Option<bool>,
-    /// With false, one connection applies all transactions one after the other.
-    pub enable_dispatch: Option<bool>,
-    /// Has no effect.
-    pub disable_detect: Option<bool>,
-    /// Has no effect.
-    pub enable_detect: Option<bool>,
-    /// Has no effect.
-    pub safe_mode: bool,
-    /// Has no effect.
-    pub load_schema_snapshot: bool,
-    /// Whether the name patterns in `table_migrate_rule` are case-sensitive.
-    pub case_sensitive: bool,
+    /// The `[syncer]` section.
+    #[derive(Clone, Debug)]
+    #[serde(deny_unknown_fields)]
+    pub struct Syncer {
+        DESTINATION => {
+            /// mysql (also for MariaDB), tidb, sqlite, file or kafka.
+            #[serde(deserialize_with = "binlog_cli::lower_case")]
+            db_type: String = text("TYPE").name("dest-db-type").default("mysql"),
+            /// The `[syncer.to]` section.
+            to: Destination = section::<Destination>(),
+            /// Connections that write in parallel.
+            worker_count: i64 = integer("N").name("c").default("16"),
+            /// Rows in one statement at the destination.
+            txn_batch: i64 = integer("ROWS").default("20"),
+            /// Write in parallel, as by default. If false, one connection writes everything in order.
+            enable_dispatch: Option<bool> = switch().default(""),
+            /// Deprecated: the opposite of -enable-dispatch.
+            disable_dispatch: Option<bool> = switch().default(""),
+            /// Additional SQL modes for the sessions at the destination.
+            sql_mode: Option<String> = in_file("MODES"),
+        }
+        RELAY => {
+            /// The `[syncer.relay]` section.
+            relay: Relay = section::<Relay>(),
+        }
+        FILTER => {
+            /// Skip these databases.
+            ignore_schemas: Vec<String> = list("DB,…").default("INFORMATION_SCHEMA,PERFORMANCE_SCHEMA,mysql"),
+            /// If false, do not replicate DDL.
+            sync_ddl: bool = switch().default("true"),
+            /// Replicate only these databases. A name that begins with ~ is a regular expression.
+            replicate_do_db: Vec<String> = in_file("NAMES"),
+            /// Tables to replicate.
+            replicate_do_table: Vec<TableName> = listed(),
+            /// Do not replicate these tables.
+            ignore_table: Vec<TableName> = listed(),
+            /// Skip the transactions with these commit_ts.
+            ignore_txn_commit_ts: Vec<i64> = in_file("TSOS"),
+            /// The event rules, by name.
+            binlog_filter_rule: BTreeMap<String, FilterRule> = listed(),
+            /// Assigns event rules to tables.
+            table_migrate_rule: Vec<MigrateRule> = listed(),
+            /// Distinguish upper and lower case in the patterns of `source`.
+            case_sensitive: bool = in_file("BOOL").default("false"),
+            /// What to do with a kind of DDL that this version does not know: change the tables as the DDL
+            /// job describes (store), skip it, or stop.
+            unknown_ddl: String = in_file("store|skip|stop").default("store"),
+            /// Keep dropped and truncated tables for this long, for example 24h, so that RECOVER TABLE and
+            /// FLASHBACK can be replicated. Default: do not keep them.
+            recycle_bin: String = in_file("DURATION"),
+        }
+        LOOPBACK => {
+            /// Mark written changes, and skip changes that carry the mark of this channel.
+            loopback_control: bool = switch(),
+            /// The channel of -loopback-control.
+            channel_id: i64 = integer("N").default("0"),
+        }
+        COMPATIBILITY => {
+            /// Ignored.
+            enable_detect: Option<bool> = switch().default(""),
+            /// Ignored.
+            disable_detect: Option<bool> = switch().default(""),
+            /// Ignored: statements that a crash may repeat are always idempotent.
+            safe_mode: bool = switch(),
+            /// Ignored: the schema comes from the pumps.
+            load_schema_snapshot: bool = switch(),
+        }
+    }
+
     /// The `[syncer.relay]` section.
-    pub relay: Relay,
-    /// Assigns event rules to tables.
-    pub table_migrate_rule: Vec<MigrateRule>,
-    /// The event rules, by name.
-    pub binlog_filter_rule: BTreeMap<String, FilterRule>,
-    /// The `[syncer.to]` section.
-    pub to: Destination,
-}
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    #[serde(deny_unknown_fields)]
+    pub struct Relay {
+        RELAY => {
+            /// Write all changes to this directory first. If PD is gone at a start, the drainer applies them,
+            /// so that the destination is consistent, and exits with code 3.
+            log_dir: String = text("DIR").name("relay-log-dir"),
+            /// A new file of the relay log begins after this size.
+            max_file_size: i64 = integer("BYTES").name("relay-max-file-size").default("10485760"),
+        }
+    }
 
-impl Default for Syncer {
-    fn default() -> Self {
-        Syncer {
-            sql_mode: None,
-            ignore_txn_commit_ts: Vec::new(),
-            ignore_schemas: ["INFORMATION_SCHEMA", "PERFORMANCE_SCHEMA", "mysql"].map(str::to_owned).to_vec(),
-            txn_batch: 20,
-            loopback_control: false,
-            sync_ddl: true,
-            recycle_bin: String::new(),
-            unknown_ddl: "store".to_owned(),
-            channel_id: 0,
-            worker_count: 16,
-            replicate_do_db: Vec::new(),
-            replicate_do_table: Vec::new(),
-            ignore_table: Vec::new(),
-            db_type: "mysql".to_owned(),
-            disable_dispatch: None,
-            enable_dispatch: None,
-            disable_detect: None,
-            enable_detect: None,
-            safe_mode: false,
-            load_schema_snapshot: false,
-            case_sensitive: false,
-            relay: Relay::default(),
-            table_migrate_rule: Vec::new(),
-            binlog_filter_rule: BTreeMap::new(),
-            to: Destination::default(),
+    /// The `[syncer.to]` section.
+    #[derive(Clone)]
+    #[serde(deny_unknown_fields)]
+    pub struct Destination {
+        DESTINATION => {
+            /// The SQLite file, for -dest-db-type sqlite.
+            path: String = text("FILE").name("dest-path"),
+            /// The directory of the binlog files, or s3://BUCKET/PREFIX, for -dest-db-type file. Default: the
+            /// data directory.
+            dir: String = text("PATH").name("dest-dir"),
+            /// Delete binlog files this long after their last write. Default: never.
+            retention_time: i64 = in_file("DAYS"),
+            /// Upload a binlog file to the bucket when it has this size.
+            object_size: Option<binlog_types::ByteSize> = in_file("SIZE").empty_means("64MiB"),
+            /// Upload a binlog file to the bucket when its first record is this old. The checkpoint follows
+            /// the uploads.
+            object_age: String = in_file("DURATION").empty_means("1m"),
+            /// The destination's host. Default: $MYSQL_HOST, or localhost.
+            host: String = in_file("HOST"),
+            /// The destination's port. Default: $MYSQL_PORT, or 3306.
+            port: i64 = in_file("PORT"),
+            /// The destination's unix socket, instead of host and port.
+            socket: String = in_file("FILE"),
+            /// The user. Default: $MYSQL_USER, or root.
+            user: String = in_file("NAME"),
+            /// The user's password. Default: $MYSQL_PSWD.
+            password: String = in_file("TEXT"),
+            /// The password as `binlogctl -cmd encrypt` prints it, instead of `password`.
+            encrypted_password as "encrypted_password": String = in_file("TEXT"),
+            /// The `[syncer.to.security]` section.
+            security: TlsConfig = listed(),
+            /// 1: write all columns. 2: omit the columns that the destination's table lacks.
+            sync_mode: i64 = in_file("1|2").empty_means("1"),
+            /// How long to wait for the answer to a statement that writes rows.
+            read_timeout: serde_json::Value = in_file("DURATION").empty_means("1m"),
+            /// Session variables to set.
+            params: BTreeMap<String, String> = listed(),
+        }
+        KAFKA => {
+            /// Some of the brokers. Default: $KAFKA_ADDRS, or 127.0.0.1:9092.
+            kafka_addrs: String = in_file("HOST:PORT,…"),
+            /// The topic. Default: the cluster's id, then `_obinlog`.
+            topic_name: String = in_file("NAME"),
+            /// The name by which the brokers know the drainer.
+            kafka_client_id: String = in_file("NAME").empty_means("tidb_binlog"),
+            /// A transaction with a larger message stops the drainer. Default and maximum: just under 1 GB.
+            kafka_max_message_size: i64 = in_file("BYTES"),
+            /// The most messages in one request.
+            kafka_max_messages: i64 = in_file("N").empty_means("1024"),
+            /// For db-type kafka: the `[syncer.to.kafka]` section.
+            kafka: binlog_kafka::Properties = listed(),
+            /// Ignored: the drainer asks the brokers.
+            kafka_version: String = in_file("VERSION"),
+            /// Refused: set `kafka-addrs` instead.
+            zookeeper_addrs: String = in_file("HOST:PORT,…"),
+        }
+        CHECKPOINT => {
+            /// The `[syncer.to.checkpoint]` section.
+            checkpoint: CheckpointConfig = section::<CheckpointConfig>(),
+        }
+        NOT_SUPPORTED => {
+            /// For Oracle.
+            oracle_service_name: String = in_file("NAME"),
+            /// For Oracle.
+            oracle_connect_string: String = in_file("TEXT"),
+        }
+        COMPATIBILITY => {
+            /// Ignored: rows are always merged.
+            merge: bool = in_file("BOOL"),
+        }
+    }
+
+    /// The `[syncer.to.checkpoint]` section. Without `kind`, only `schema` has an effect.
+    #[derive(Clone)]
+    #[serde(deny_unknown_fields)]
+    pub struct CheckpointConfig {
+        CHECKPOINT => {
+            /// Save the checkpoint on another server, which the following keys name. Default: in the
+            /// destination; for Kafka, in the data directory.
+            kind as "type": String = in_file("mysql|tidb"),
+            /// The checkpoint's database.
+            schema: String = in_file("NAME").empty_means("tidb_binlog"),
+            /// The checkpoint's table. Needs `type`.
+            table: String = in_file("NAME").empty_means("checkpoint"),
+            /// The server's host.
+            host: String = in_file("HOST").empty_means("127.0.0.1"),
+            /// The server's port.
+            port: i64 = in_file("PORT").empty_means("3306"),
+            /// The user.
+            user: String = in_file("NAME").empty_means("root"),
+            /// The user's password.
+            password: String = in_file("TEXT"),
+            /// The password as `binlogctl -cmd encrypt` prints it.
+            encrypted_password as "encrypted_password": String = in_file("TEXT"),
+            /// The TLS files for this server.
+            security: TlsConfig = listed(),
+        }
+        NOT_SUPPORTED => {
+            /// For Oracle.
+            oracle_service_name: String = in_file("NAME"),
+            /// For Oracle.
+            oracle_connect_string: String = in_file("TEXT"),
         }
     }
 }
@@ -216,77 +306,6 @@ pub struct FilterRule {
     pub ignore_sql: Vec<String>,
 }
 
-/// The `[syncer.relay]` section.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "kebab-case", default, deny_unknown_fields)]
-pub struct Relay {
-    /// Empty: there is no relay log.
-    pub log_dir: String,
-    /// In bytes. 0 or less: 10 MiB.
-    pub max_file_size: i64,
-}
-
-/// The `[syncer.to]` section.
-#[derive(Clone, Default, Deserialize)]
-#[serde(rename_all = "kebab-case", default, deny_unknown_fields)]
-pub struct Destination {
-    /// Empty: the value of MYSQL_HOST, or localhost.
-    pub host: String,
-    /// Empty: the value of MYSQL_USER, or root.
-    pub user: String,
-    /// Empty: the value of MYSQL_PSWD.
-    pub password: String,
-    /// Used instead of `password`.
-    #[serde(rename = "encrypted_password")]
-    pub encrypted_password: String,
-    /// 0: the value of MYSQL_PORT, or 3306.
-    pub port: i64,
-    /// A unix socket, used instead of host and port.
-    pub socket: String,
-    /// The SQLite file.
-    pub path: String,
-    /// 0 or 1: write all columns. 2: write only columns that the destination has.
-    pub sync_mode: i64,
-    /// For db-type file.
-    pub dir: String,
-    /// For db-type file.
-    pub retention_time: i64,
-    /// For db-type file with a bucket: the size at which a file is uploaded.
-    pub object_size: Option<binlog_types::ByteSize>,
-    /// For db-type file with a bucket: the age at which a file is uploaded, such as `1m`.
-    pub object_age: String,
-    /// A duration such as `1m`, or a number of days, as in the original. Default: 1m.
-    pub read_timeout: serde_json::Value,
-    /// Has no effect: changes of a row are always combined.
-    pub merge: bool,
-    /// For db-type kafka.
-    pub zookeeper_addrs: String,
-    /// For db-type kafka.
-    pub kafka_addrs: String,
-    /// For db-type kafka.
-    pub kafka_version: String,
-    /// For db-type kafka.
-    pub kafka_max_messages: i64,
-    /// For db-type kafka.
-    pub kafka_client_id: String,
-    /// For db-type kafka.
-    pub kafka_max_message_size: i64,
-    /// For db-type kafka.
-    pub topic_name: String,
-    /// For db-type kafka: the `[syncer.to.kafka]` section.
-    pub kafka: binlog_kafka::Properties,
-    /// For db-type oracle.
-    pub oracle_service_name: String,
-    /// For db-type oracle.
-    pub oracle_connect_string: String,
-    /// Session variables to set.
-    pub params: BTreeMap<String, String>,
-    /// The `[syncer.to.security]` section.
-    pub security: TlsConfig,
-    /// The `[syncer.to.checkpoint]` section.
-    pub checkpoint: CheckpointConfig,
-}
-
 impl fmt::Debug for Destination {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Destination")
@@ -298,37 +317,6 @@ impl fmt::Debug for Destination {
             .field("checkpoint", &self.checkpoint)
             .finish_non_exhaustive()
     }
-}
-
-/// The `[syncer.to.checkpoint]` section. Without `kind`, only `schema` has an effect.
-#[derive(Clone, Default, Deserialize)]
-#[serde(rename_all = "kebab-case", default, deny_unknown_fields)]
-pub struct CheckpointConfig {
-    /// mysql or tidb: save the checkpoint on the server that this section describes. Empty: save it in the
-    /// destination.
-    #[serde(rename = "type")]
-    pub kind: String,
-    /// The name of the database. Empty: `tidb_binlog`.
-    pub schema: String,
-    /// The name of the table.
-    pub table: String,
-    /// The server.
-    pub host: String,
-    /// The account on the server.
-    pub user: String,
-    /// The account's password.
-    pub password: String,
-    /// Used instead of `password`.
-    #[serde(rename = "encrypted_password")]
-    pub encrypted_password: String,
-    /// 0: 3306.
-    pub port: i64,
-    /// Has no effect.
-    pub oracle_service_name: String,
-    /// Has no effect.
-    pub oracle_connect_string: String,
-    /// The TLS files for this server.
-    pub security: TlsConfig,
 }
 
 impl fmt::Debug for CheckpointConfig {

@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use binlog_cli::{Flag, Group};
 use binlog_kafka::{ClientSettings, Producer, ProducerSettings};
 use binlog_sink::TopicDestination;
 use binlog_types::ClusterId;
@@ -11,38 +10,6 @@ use crate::settings::refuse;
 use crate::{Destination, Error};
 
 const MAX_TOPIC_CHARS: usize = 249;
-
-pub(crate) const FLAGS: Group = Group::new(
-    "Kafka",
-    &[
-        Flag::in_file(
-            "syncer.to.kafka-addrs",
-            "HOST:PORT,…",
-            "Some of the brokers. Default: $KAFKA_ADDRS, or 127.0.0.1:9092.",
-        ),
-        Flag::in_file(
-            "syncer.to.topic-name",
-            "NAME",
-            "The topic. Default: the cluster's id, then `_obinlog`.",
-        ),
-        Flag::in_file("syncer.to.kafka-client-id", "NAME", "The name by which the brokers know the drainer.")
-            .default("tidb_binlog"),
-        Flag::in_file(
-            "syncer.to.kafka-max-message-size",
-            "BYTES",
-            "A transaction with a larger message stops the drainer. Default and maximum: just under 1 GB.",
-        ),
-        Flag::in_file("syncer.to.kafka-max-messages", "N", "The most messages in one request.")
-            .default("1024"),
-        Flag::in_file(
-            "syncer.to.kafka.*",
-            "VALUE",
-            "Properties of librdkafka, such as `compression.type` or `sasl.username`.",
-        ),
-        Flag::in_file("syncer.to.kafka-version", "VERSION", "Ignored: the drainer asks the brokers."),
-        Flag::in_file("syncer.to.zookeeper-addrs", "HOST:PORT,…", "Refused: set `kafka-addrs` instead."),
-    ],
-);
 
 /// Checks the settings. The topic is empty if it has the default name: see [`of_cluster`].
 pub(crate) fn parse(

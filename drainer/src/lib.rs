@@ -30,6 +30,7 @@ mod first_start;
 mod flags;
 #[cfg(test)]
 mod fuzz;
+mod groups;
 mod http;
 mod imports;
 mod kafka;

@@ -16,24 +16,17 @@
 //! - [`window`]: what can be restored.
 //! - [`drill`]: rehearse a restore.
 
-mod backup_flags;
 mod command;
-mod common_flags;
-mod drill_flags;
-mod flag_values;
 mod flags;
 #[cfg(test)]
 mod fuzz;
+mod groups;
 mod library;
 mod process;
 mod programs;
 mod report_json;
 mod report_output;
-mod run_options;
 mod settings;
-mod table_copy_flags;
-mod undo_flags;
-mod window_settings;
 
 pub use binlog_recovery::{
     ActionsSettings, Activity, ActivitySettings, BackupReport, BackupSettings, BackupToLoad, BackupWindow,
@@ -47,11 +40,12 @@ pub use binlog_recovery::{
 };
 pub use binlog_types::utc;
 pub use command::{Command, shown_commands};
+#[doc(hidden)]
+pub use flags::Flags;
 pub use library::{
     activity, backup, copy_tables, diff, drill, find_changes, look, plan, plan_undo, plan_with_backup, prove,
     restore, restore_with_backup, undo,
 };
 pub use process::main;
 pub use programs::PROGRAM;
-pub use settings::{LogSettings, Task};
-pub use window_settings::{WindowSettings, window};
+pub use settings::{LogSettings, Task, WindowSettings, window};

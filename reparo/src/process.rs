@@ -15,8 +15,7 @@ use crate::command::Command;
 use crate::programs::PROGRAM;
 use crate::report_json::{activity_json, check_json};
 use crate::report_output::ReportOutput;
-use crate::run_options::RunOptions;
-use crate::settings::{LogSettings, Task};
+use crate::settings::{LogSettings, RunOptions, Task};
 
 /// The tracing target for messages that belong only in the log file. The terminal filters this target out; see
 /// [`init_terminal_logging`].

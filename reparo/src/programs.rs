@@ -1,9 +1,11 @@
 //! The commands of reparo: for each one its help, its flags, and the flags that it refuses.
 
 use binlog_cli::Program;
+use binlog_cli::declare::Section as _;
 use binlog_cli::shared_flags::LOG;
 
-use crate::flags::{
+use crate::flags::Flags;
+use crate::groups::{
     CHANGES, COMPATIBILITY, CONFLICTS, DESTINATION, DRILL, HISTOGRAM, MEMORY, OLDER_NAMES, PARTS, RANGE,
     RESTORE, ROWS, SCHEMA, SOURCE, TABLES, TLS, WINDOW,
 };
@@ -43,6 +45,7 @@ pub const PROGRAM: Program = Program {
         ("help COMMAND", "List the flags of a command."),
     ],
     env_prefix: "Reparo_",
+    settings: Flags::flags,
     groups: &[
         SOURCE,
         RANGE,

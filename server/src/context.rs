@@ -21,7 +21,7 @@ use crate::reporting::metrics::Metrics;
 use crate::retention::archive::control::ArchiveControl;
 use crate::retention::run_time::RunTime;
 use crate::serving::budget::Budget;
-use crate::settings::config::Settings;
+use crate::settings::checked::Settings;
 use crate::writing::resolver::OutcomeClient;
 use crate::writing::watermark::WatermarkNotifier;
 

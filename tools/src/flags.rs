@@ -21,6 +21,7 @@ pub(crate) const PROGRAM: Program = Program {
         ("help COMMAND", "List the flags of a command."),
     ],
     env_prefix: "",
+    settings: || &[],
     groups: &[],
     flags_of_other_commands: &[],
 };

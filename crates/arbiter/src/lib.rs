@@ -21,6 +21,7 @@ mod error;
 mod flags;
 #[cfg(test)]
 mod fuzz;
+mod groups;
 mod lock;
 mod metrics;
 mod process;

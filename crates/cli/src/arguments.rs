@@ -1,13 +1,15 @@
-//! Reads a command line as Go's `flag` package does: `-name value`, `-name=value`, and the same with two dashes.
+//! Parses a command line with clap. An adapter first gives Go's flags the form that clap knows.
+//!
+//! Go accepts `-name value` and `-name=value`, with one dash or two, and stops at the first word that is no flag:
+//! <https://pkg.go.dev/flag#hdr-Command_line_flag_syntax>.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
-use crate::program::{COMMON_GROUP, go_bool};
-use crate::{EarlyExit, Flag, Program, help};
+use clap::error::{ContextKind, ErrorKind};
+use clap::{Arg, ArgAction, Command};
 
-/// The minimum similarity, from 0 to 1, for suggesting a flag in place of an unknown one.
-const MIN_SIMILARITY: f64 = 0.8;
+use crate::flags::{Flag, go_bool};
 
 /// The values on a command line.
 #[derive(Debug, Default)]
@@ -15,57 +17,75 @@ pub(crate) struct Arguments {
     /// Flag values by name. If a flag is given several times, the last value wins. The values of a `repeatable` flag
     /// are joined with commas instead.
     pub(crate) values: BTreeMap<&'static str, String>,
-    /// The first word that is not a flag. Parsing ends there, as in Go.
+    /// The first word that is not a flag.
     pub(crate) first_non_flag: Option<String>,
+    /// `-help` was given. The words after it are not read.
+    pub(crate) wants_help: bool,
+}
+
+impl Flag {
+    /// The flag as clap knows it.
+    pub fn to_arg(&self) -> Arg {
+        let arg = Arg::new(self.name).long(self.name).action(ArgAction::Append);
+        let arg = match self.implied_value {
+            "" => arg,
+            value => arg.num_args(0..=1).require_equals(true).default_missing_value(value),
+        };
+        let check = |text: &str| go_bool(text).map(|_| text.to_owned()).ok_or("not true or false");
+        if self.is_switch() { arg.value_parser(check) } else { arg }
+    }
 }
 
 impl Arguments {
+    /// Parses the words after the name of the program. An error is a message for the user.
     pub(crate) fn parse(
-        program: &Program,
+        program: &str,
+        flags: &[&Flag],
         args: impl IntoIterator<Item = OsString>,
-    ) -> Result<Self, EarlyExit> {
-        let usage_error = |reason: String| EarlyExit::Usage(format!("{}: {reason}", program.name));
-        let utf8 =
-            |arg: OsString| arg.into_string().map_err(|arg| usage_error(format!("{arg:?} is not UTF-8")));
+    ) -> Result<Self, String> {
         let mut arguments = Arguments::default();
-        let mut args = args.into_iter().peekable();
-        while let Some(arg) = args.next() {
-            let text = utf8(arg)?;
-            if text == "--" {
-                arguments.first_non_flag = args.next().map(|word| word.to_string_lossy().into_owned());
-                break;
-            }
-            let Some(without_dashes) =
-                text.strip_prefix("--").or_else(|| text.strip_prefix('-')).filter(|text| !text.is_empty())
-            else {
-                arguments.first_non_flag = Some(text);
-                break;
-            };
-            let (name, value) = match without_dashes.split_once('=') {
-                Some((name, value)) => (name, Some(value.to_owned())),
-                None => (without_dashes, None),
-            };
-            if matches!(name, "h" | "help") {
-                return Err(EarlyExit::Help(help::render(program)));
-            }
-            let flag = find_flag(program, name).ok_or_else(|| usage_error(unknown_flag(program, name)))?;
-            let is_value = |next: &OsString| !flag.is_switch() && !next.to_string_lossy().starts_with('-');
-            let value = match value {
-                Some(value) => value,
-                None if flag.implied_value.is_empty() => {
-                    utf8(args.next().ok_or_else(|| usage_error(format!("-{name} needs a value")))?)?
-                }
-                None => args.next_if(is_value).map_or(Ok(flag.implied_value.to_owned()), utf8)?,
-            };
-            if flag.is_switch() && go_bool(&value).is_none() {
-                return Err(usage_error(format!("invalid value {value:?} for -{name}: not true or false")));
-            }
-            match arguments.values.get_mut(flag.name) {
-                Some(values) if flag.repeatable => *values = format!("{values},{value}"),
-                _ => drop(arguments.values.insert(flag.name, value)),
-            }
+        let words = arguments.adapt(flags, args)?;
+        let command = Command::new("").no_binary_name(true).disable_help_flag(true);
+        let matches = command.args(flags.iter().map(|flag| flag.to_arg())).try_get_matches_from(words);
+        let mut matches = matches.map_err(|error| explain(program, &error))?;
+        for flag in flags {
+            let mut values: Vec<String> = matches.remove_many(flag.name).into_iter().flatten().collect();
+            let value =
+                if flag.repeatable && values.len() > 1 { Some(values.join(",")) } else { values.pop() };
+            arguments.values.extend(value.map(|value| (flag.name, value)));
         }
         Ok(arguments)
+    }
+
+    /// Writes each flag as one word: `--name` or `--name=value`.
+    fn adapt(
+        &mut self,
+        flags: &[&Flag],
+        args: impl IntoIterator<Item = OsString>,
+    ) -> Result<Vec<String>, String> {
+        let utf8 = |arg: OsString| arg.into_string().map_err(|arg| format!("{arg:?} is not UTF-8"));
+        let (mut words, mut args) = (Vec::new(), args.into_iter().peekable());
+        while let Some(word) = args.next().map(utf8).transpose()? {
+            let Some(text) =
+                word.strip_prefix("--").or(word.strip_prefix('-')).filter(|text| !text.is_empty())
+            else {
+                let next = || args.next().map(|word| word.to_string_lossy().into_owned());
+                self.first_non_flag = Some(word).filter(|word| word != "--").or_else(next);
+                break;
+            };
+            self.wants_help = matches!(text.split('=').next(), Some("h" | "help"));
+            if self.wants_help {
+                break;
+            }
+            let is_value = |next: &OsString| {
+                let is_flag = next.as_encoded_bytes().starts_with(b"-");
+                let takes_it = |flag: &&Flag| flag.implied_value.is_empty() || !(flag.is_switch() || is_flag);
+                flags.iter().find(|flag| flag.name == text).is_some_and(takes_it)
+            };
+            let value = args.next_if(is_value).map(utf8).transpose()?;
+            words.push(value.map_or_else(|| format!("--{text}"), |value| format!("--{text}={value}")));
+        }
+        Ok(words)
     }
 
     /// Whether a switch is on, such as `-config-check`.
@@ -74,20 +94,22 @@ impl Arguments {
     }
 }
 
-fn named_flags(program: &Program) -> impl Iterator<Item = &'static Flag> {
-    program.flags().chain(COMMON_GROUP.flags).filter(|flag| !flag.name.is_empty())
-}
-
-fn find_flag(program: &Program, name: &str) -> Option<&'static Flag> {
-    named_flags(program).find(|flag| flag.name == name)
-}
-
-fn unknown_flag(program: &Program, name: &str) -> String {
-    let similarity = |flag: &Flag| strsim::jaro_winkler(flag.name, name);
-    let nearest = named_flags(program).max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
-    let tip = match nearest.filter(|flag| similarity(flag) >= MIN_SIMILARITY) {
-        Some(flag) => format!("Did you mean -{}?", flag.name),
-        None => format!("'{} -help' lists all flags.", program.name),
-    };
-    format!("there is no flag -{name}. {tip}")
+/// Words an error of clap with one dash.
+fn explain(program: &str, error: &clap::Error) -> String {
+    let text = |kind| error.get(kind).map(ToString::to_string);
+    // Clap adds the name of the value, as in `--gc <gc>` and `--V[=<V>]`.
+    let flag =
+        |kind| text(kind).and_then(|arg| Some(arg.get(1..)?.split([' ', '[', '=']).next()?.to_owned()));
+    let name = flag(ContextKind::InvalidArg).unwrap_or_default();
+    match (error.kind(), flag(ContextKind::SuggestedArg)) {
+        (ErrorKind::InvalidValue, _) => format!("{name} needs a value"),
+        (ErrorKind::ValueValidation, _) => {
+            format!(
+                "invalid value {:?} for {name}: not true or false",
+                text(ContextKind::InvalidValue).unwrap_or_default()
+            )
+        }
+        (_, Some(nearest)) => format!("there is no flag {name}. Did you mean {nearest}?"),
+        (_, None) => format!("there is no flag {name}. '{program} -help' lists all flags."),
+    }
 }

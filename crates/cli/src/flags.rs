@@ -1,5 +1,7 @@
 //! The table of a program's settings: flags, and keys of its configuration file.
 
+use toml::Value;
+
 /// The kind of value that a setting has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FlagKind {
@@ -17,6 +19,34 @@ pub enum FlagKind {
     IgnoredBool,
     /// Any TOML value. The setting exists only in the file.
     FileOnly,
+}
+
+impl FlagKind {
+    /// Parses the text of a flag or of a variable. `None`: this kind has no value there.
+    pub(crate) fn parse(self, text: &str) -> Result<Option<Value>, &'static str> {
+        Ok(Some(match self {
+            FlagKind::IgnoredValue | FlagKind::IgnoredBool | FlagKind::FileOnly => return Ok(None),
+            FlagKind::Text => text.into(),
+            FlagKind::Integer => Value::Integer(text.trim().parse().map_err(|_| "not an integer")?),
+            FlagKind::Bool => go_bool(text).ok_or("not true or false")?.into(),
+            FlagKind::List => split_list(text).into(),
+        }))
+    }
+}
+
+/// Splits the value of a list at its commas, except for those in backticks.
+pub fn split_list(text: &str) -> Vec<String> {
+    let items = crate::names::split_outside_backticks(text, ',').into_iter().map(str::trim);
+    items.filter(|item| !item.is_empty()).map(str::to_owned).collect()
+}
+
+/// Accepts the same values as Go's `strconv.ParseBool`.
+pub(crate) fn go_bool(text: &str) -> Option<bool> {
+    match text {
+        "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
+        "0" | "f" | "F" | "false" | "FALSE" | "False" => Some(false),
+        _ => None,
+    }
 }
 
 /// One setting: a flag, a key of the file, or both. Create it with the constructors, for example
@@ -41,11 +71,23 @@ pub struct Flag {
     pub repeatable: bool,
     /// The value of the flag when it is given without one. If empty, a value is required.
     pub implied_value: &'static str,
+    /// The title of its group, if [`settings!`](crate::settings) has declared it.
+    pub group: &'static str,
 }
 
 impl Flag {
     const fn new(name: &'static str, kind: FlagKind, value_name: &'static str, help: &'static str) -> Self {
-        Flag { name, key: name, kind, value_name, default: "", help, repeatable: false, implied_value: "" }
+        Flag {
+            name,
+            key: name,
+            kind,
+            value_name,
+            default: "",
+            help,
+            repeatable: false,
+            implied_value: "",
+            group: "",
+        }
     }
 
     /// A setting with a text as its value.
@@ -104,7 +146,16 @@ impl Flag {
         Flag { implied_value, ..self }
     }
 
-    pub(crate) fn is_switch(&self) -> bool {
+    /// The help, with the default if that says something.
+    pub fn help_with_default(&self) -> String {
+        if self.is_switch() || matches!(self.default, "" | "0") {
+            return self.help.to_owned();
+        }
+        format!("{} [default: {}]", self.help, self.default)
+    }
+
+    /// Whether the flag needs no value, and takes one only after `=`.
+    pub fn is_switch(&self) -> bool {
         matches!(self.kind, FlagKind::Bool | FlagKind::IgnoredBool)
     }
 }
@@ -116,7 +167,7 @@ pub struct Group {
     pub title: &'static str,
     /// What the settings have in common, shown below the title. May be empty.
     pub note: &'static str,
-    /// The settings, with the most used ones first.
+    /// Its settings besides those that [`settings!`](crate::settings) declares: shared ones, and those without a field.
     pub flags: &'static [Flag],
     /// Whether the help lists only the names of the flags.
     pub names_only: bool,

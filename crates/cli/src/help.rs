@@ -1,6 +1,7 @@
 //! The text of `-help`, for a terminal of 80 columns.
+//!
+//! Clap cannot write it: it has no flags with one dash, and no text under the title of a group.
 
-use crate::program::COMMON_GROUP;
 use crate::{Flag, Group, Program};
 
 /// The length of a line, in characters.
@@ -8,18 +9,26 @@ const LINE_WIDTH: usize = 80;
 /// The column at which descriptions start.
 const DESCRIPTION_COLUMN: usize = 28;
 
-/// The whole help: what the program does, examples, commands, and all flags by group.
-pub(crate) fn render(program: &Program) -> String {
-    let mut out = introduction(program);
-    for group in program.groups {
-        push_group(&mut out, program, group);
+impl Program {
+    /// The text of `-help`: what the program does, examples, commands, and all flags by group.
+    pub fn help(&self) -> String {
+        let mut out = introduction(self);
+        for (group, flags) in self.accepted_groups() {
+            let has_flags = self.flags_in(group).any(|flag| !flag.name.is_empty());
+            if !has_flags || flags.iter().any(|flag| !flag.name.is_empty()) {
+                push_group(&mut out, group, flags);
+            }
+        }
+        out.trim_end().to_owned()
     }
-    push_group(&mut out, program, &COMMON_GROUP);
-    out.trim_end().to_owned()
+
+    /// The help without the flags, for a user who gave no arguments.
+    pub fn introduction(&self) -> String {
+        introduction(self).trim_end().to_owned()
+    }
 }
 
-/// The help without the flags, for a user who gave no arguments.
-pub(crate) fn introduction(program: &Program) -> String {
+fn introduction(program: &Program) -> String {
     let mut out = String::new();
     push_wrapped(&mut out, program.about, 0);
     out.push_str(&format!("\nUsage: {}\n\n", program.usage));
@@ -43,16 +52,9 @@ pub(crate) fn introduction(program: &Program) -> String {
     out
 }
 
-fn push_group(out: &mut String, program: &Program, group: &Group) {
-    let (flags, keys): (Vec<&Flag>, Vec<&Flag>) = group
-        .flags
-        .iter()
-        .filter(|flag| program.refusal_reason(flag).is_none())
-        .partition(|flag| !flag.name.is_empty());
-    let has_flags = group.flags.iter().any(|flag| !flag.name.is_empty());
-    if flags.is_empty() && has_flags {
-        return;
-    }
+fn push_group(out: &mut String, group: &Group, settings: Vec<&Flag>) {
+    let (flags, keys): (Vec<&Flag>, Vec<&Flag>) =
+        settings.into_iter().partition(|flag| !flag.name.is_empty());
     out.push_str(&format!("{}:\n", group.title));
     if !group.note.is_empty() {
         push_wrapped(out, group.note, 2);
@@ -62,7 +64,7 @@ fn push_group(out: &mut String, program: &Program, group: &Group) {
         push_wrapped(out, &names.join(" "), 4);
     } else {
         for flag in flags {
-            push_entry(out, &name_with_value(flag), &help_with_default(flag));
+            push_entry(out, &name_with_value(flag), &flag.help_with_default());
         }
         if !keys.is_empty() {
             let keys: Vec<&str> = keys.iter().map(|flag| flag.key).collect();
@@ -73,19 +75,12 @@ fn push_group(out: &mut String, program: &Program, group: &Group) {
 }
 
 /// Formats a flag as a user types it, with the name of its value.
-pub(crate) fn name_with_value(flag: &Flag) -> String {
+fn name_with_value(flag: &Flag) -> String {
     match (flag.is_switch(), flag.default) {
         (true, "true") => format!("-{}=false", flag.name),
         (true, _) => format!("-{}", flag.name),
         (false, _) => format!("-{} {}", flag.name, flag.value_name),
     }
-}
-
-pub(crate) fn help_with_default(flag: &Flag) -> String {
-    if flag.is_switch() || matches!(flag.default, "" | "0") {
-        return flag.help.to_owned();
-    }
-    format!("{} [default: {}]", flag.help, flag.default)
 }
 
 /// Appends a name on the left, and its description on the right. If the name is long, the description goes

@@ -3,23 +3,24 @@
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! Each [`Program`] has one table of settings ([`Flag`]s in [`Group`]s). The table defines the command line,
-//! configuration keys, environment variables, help, manual page, shell completions and `docs/configuration.md`.
+//! [`settings!`] declares each setting of a [`Program`] once. That gives the command line, the keys of the file, the
+//! variables of the environment, the help, the manual page, the completions and `docs/configuration.md`.
 //! [`Program::load`] reads the settings into the program's own `Config`. The command line overrides the environment,
 //! the environment overrides the file, and the file overrides the defaults.
 
 mod address;
 mod arguments;
-mod completions;
 mod core_dump;
+pub mod declare;
+mod early_exit;
 mod error_text;
 mod exposition;
 mod flags;
 mod help;
 mod http_guard;
 mod http_server;
+mod load;
 mod log;
-mod manual_page;
 mod names;
 mod operator;
 mod program;
@@ -37,18 +38,18 @@ pub mod tls;
 mod version;
 
 pub use address::{HostPort, default_ip_address, normalize_pd_urls};
-pub use completions::{Shell, completion_script};
 pub use core_dump::prevent_core_dumps;
+pub use early_exit::EarlyExit;
 pub use error_text::error_text;
 pub use exposition::with_go_bucket_bounds;
-pub use flags::{Flag, FlagKind, Group, lower_case};
+pub use flags::{Flag, FlagKind, Group, lower_case, split_list};
 pub use http_guard::{CallRefused, HttpGuard, TokenError, read_token};
 pub use http_server::serve_http;
+pub use load::LoadedConfig;
 pub use log::{LogTo, init_logging, init_terminal_logging, log_welcome};
-pub use manual_page::manual_page;
 pub use names::split_name;
 pub use operator::{hostname, new_action_entry, operator_name, shell_word};
-pub use program::{EarlyExit, LoadedConfig, Program};
+pub use program::Program;
 pub use progress::{Progress, time_left};
 pub use push::push_metrics;
 pub use reference::markdown_reference;

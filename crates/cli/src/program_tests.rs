@@ -3,6 +3,7 @@
 use serde::Deserialize;
 
 use super::*;
+use crate::Group;
 
 const PROGRAM: Program = Program {
     name: "pump",
@@ -11,6 +12,7 @@ const PROGRAM: Program = Program {
     examples: &[("Join a cluster:", "pump -pd-urls http://pd:2379")],
     commands: &[],
     env_prefix: "PUMP_",
+    settings: || &[],
     groups: &[
         Group::new(
             "Cluster",

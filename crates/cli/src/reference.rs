@@ -5,20 +5,22 @@ use crate::{Flag, Group, Program};
 /// Lists all settings of a program. Pass several `commands` if they accept different settings. If a setting does not
 /// apply to all commands, its row says which ones accept it.
 pub fn markdown_reference(commands: &[(&str, &Program)]) -> String {
-    let mut groups: Vec<&Group> = Vec::new();
-    for group in commands.iter().flat_map(|(_, program)| program.groups) {
-        if !groups.iter().any(|known| known.title == group.title) {
-            groups.push(group);
+    let mut groups: Vec<(&Program, &Group)> = Vec::new();
+    for (_, program) in commands {
+        for group in program.groups {
+            if !groups.iter().any(|(_, known)| known.title == group.title) {
+                groups.push((program, group));
+            }
         }
     }
     let mut out = String::new();
-    for group in groups {
+    for (program, group) in groups {
         out.push_str(&format!("### {}\n\n", group.title));
         if !group.note.is_empty() && !group.names_only {
             out.push_str(&format!("{}\n\n", escaped(group.note)));
         }
         out.push_str("| flag | key in the file | value | default | |\n|---|---|---|---|---|\n");
-        for flag in group.flags {
+        for flag in program.flags_in(group) {
             out.push_str(&table_row(flag, commands));
         }
         out.push('\n');

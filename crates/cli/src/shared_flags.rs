@@ -41,11 +41,12 @@ pub const TLS: Group = Group::new(
     ],
 );
 
+/// How much to log.
+pub const LOG_LEVEL: Flag =
+    Flag::text("L", "LEVEL", "debug, info, warn, error or fatal.").key("log-level").default("info");
+
 /// The log of a program that writes it to standard error.
 pub const LOG: Group = Group::new(
     "Log",
-    &[
-        Flag::text("L", "LEVEL", "debug, info, warn, error or fatal.").key("log-level").default("info"),
-        Flag::text("log-file", "FILE", "Write the log to this file. Default: standard error."),
-    ],
+    &[LOG_LEVEL, Flag::text("log-file", "FILE", "Write the log to this file. Default: standard error.")],
 );

@@ -1,21 +1,23 @@
-//! A command of reparo that a page runs and shows. Both come from the same words, so they cannot differ.
+//! A command of reparo that a page runs, and shows for a shell.
 
-use std::ffi::OsString;
 use std::fmt;
 
-use anyhow::{anyhow, bail};
+use anyhow::bail;
 use binlog_catalog::Event;
-use binlog_cli::{EarlyExit, shell_word, without_password};
-use binlog_reparo::{Activity, Summary, Task, UndoPlan};
+use binlog_cli::{shell_word, without_password};
+use binlog_reparo::{Activity, Flags, Summary, Task, UndoPlan};
 use binlog_types::Ts;
 
 use crate::console::Console;
 use crate::scope::Scope;
 
-/// The command line of reparo, without the program's name.
 #[derive(Clone, Debug)]
 pub(crate) struct Command {
+    /// What the page shows, without the program's name.
     words: Vec<String>,
+    /// The flags that the scope does not have.
+    flags: Box<Flags>,
+    scope: Scope,
     /// The value of `-mask`. Only the shown command has it: the console masks values for its whole process.
     masks: String,
     now: Ts,
@@ -24,51 +26,57 @@ pub(crate) struct Command {
 impl Command {
     /// The command `name` for the source of the console, and for what `scope` selects.
     pub(crate) fn new(console: &Console, name: &str, scope: &Scope) -> Self {
-        let now = console.now();
+        let (settings, now) = (&console.settings, console.now());
+        let scope = scope.with_exact_times(now);
         Command {
-            words: [&[name.to_owned()], &console.settings.arguments[..], &scope.arguments(now)].concat(),
-            masks: console.settings.log.mask.join(","),
+            words: [&[name.to_owned()], &settings.arguments[..], &scope.arguments()].concat(),
+            flags: Box::new(settings.flags.clone()),
+            scope,
+            masks: settings.log.mask.join(","),
             now,
         }
     }
 
-    /// Adds words.
+    /// Adds words to the command that the page shows.
     pub(crate) fn with(mut self, words: &[&str]) -> Self {
         self.words.extend(words.iter().map(|word| (*word).to_owned()));
         self
     }
 
-    async fn task(&self) -> anyhow::Result<Task> {
-        let (command, flags) = binlog_reparo::Command::split(self.words.iter().map(OsString::from));
-        let now = self.now;
+    /// Sets the length of the intervals of `reparo activity`, and how many tables and transactions it names.
+    pub(crate) fn by(mut self, interval: &str, top: i64) -> Self {
+        (self.flags.by, self.flags.top) = (interval.to_owned(), top);
+        self.with(&["-by", interval, "-top", &top.to_string()])
+    }
+
+    async fn task(&self, command: binlog_reparo::Command) -> anyhow::Result<Task> {
+        let (flags, now) = (self.scope.flags((*self.flags).clone())?, self.now);
         // This looks into the directory or the bucket of the source.
-        match tokio::task::spawn_blocking(move || Task::load(command, flags, |_| None, now)).await? {
-            Ok((task, _)) => Ok(task),
-            Err(
-                EarlyExit::Fatal { error: text, .. }
-                | EarlyExit::Usage(text)
-                | EarlyExit::Help(text)
-                | EarlyExit::Print(text),
-            ) => Err(anyhow!(text)),
-        }
+        Ok(tokio::task::spawn_blocking(move || Task::from_flags(command, flags, &|_| None, now)).await??)
     }
 
     /// Runs `reparo activity`.
     pub(crate) async fn activity(&self) -> anyhow::Result<Activity> {
-        let Task::Activity(settings) = self.task().await? else { bail!("`{self}` counts no changes") };
-        Ok(Box::pin(binlog_reparo::activity(&settings, std::future::pending())).await?)
+        let Task::Activity(settings) = self.task(binlog_reparo::Command::Activity).await? else {
+            bail!("`{self}` counts no changes")
+        };
+        Ok(binlog_reparo::activity(&settings, std::future::pending()).await?)
     }
 
     /// Runs `reparo look`, and calls `each` for the events until it returns false.
     pub(crate) async fn look(&self, each: impl FnMut(&Event) -> bool) -> anyhow::Result<Summary> {
-        let Task::Look(settings) = self.task().await? else { bail!("`{self}` shows no changes") };
-        Ok(Box::pin(binlog_reparo::find_changes(&settings, std::future::pending(), each)).await?)
+        let Task::Look(settings) = self.task(binlog_reparo::Command::Look).await? else {
+            bail!("`{self}` shows no changes")
+        };
+        Ok(binlog_reparo::find_changes(&settings, std::future::pending(), each).await?)
     }
 
     /// Plans `reparo undo`.
     pub(crate) async fn plan_undo(&self) -> anyhow::Result<UndoPlan> {
-        let Task::Undo(settings) = self.task().await? else { bail!("`{self}` is no undo") };
-        Ok(Box::pin(binlog_reparo::plan_undo(&settings, std::future::pending())).await?)
+        let Task::Undo(settings) = self.task(binlog_reparo::Command::Undo).await? else {
+            bail!("`{self}` is no undo")
+        };
+        Ok(binlog_reparo::plan_undo(&settings, std::future::pending()).await?)
     }
 }
 

@@ -1,6 +1,7 @@
 //! What a page is about. Its address has these values, under the names of reparo's flags.
 
-use binlog_reparo::TransactionId;
+use anyhow::anyhow;
+use binlog_reparo::{Flags, TransactionId};
 use binlog_types::{CommitTs, Range, RecordId, StartTs, Ts, local_time, output_zone, parse_ts, with_date};
 use serde::Deserialize;
 use url::form_urlencoded::Serializer;
@@ -118,16 +119,41 @@ impl Scope {
         if query.is_empty() { path.to_owned() } else { format!("{path}?{query}") }
     }
 
-    /// The values as arguments of reparo. Times get their date and zone, so they mean the same later and elsewhere.
-    pub(crate) fn arguments(&self, now: Ts) -> Vec<String> {
-        let with_value = self.texts().flat_map(|(name, text)| {
-            let ts = matches!(name, "start" | "stop" | "before")
-                .then(|| moment(text, now).ok())
-                .flatten()
-                .flatten();
-            [format!("-{name}"), ts.map_or_else(|| text.to_owned(), exact_time)]
-        });
+    /// The same with times that have their date and zone, so that they mean the same later and elsewhere.
+    pub(crate) fn with_exact_times(&self, now: Ts) -> Self {
+        let [start, stop, before] = [&self.start, &self.stop, &self.before]
+            .map(|text| moment(text, now).ok().flatten().map_or_else(|| text.clone(), exact_time));
+        Scope { start, stop, before, ..self.clone() }
+    }
+
+    /// The values as arguments of reparo.
+    pub(crate) fn arguments(&self) -> Vec<String> {
+        let with_value = self.texts().flat_map(|(name, text)| [format!("-{name}"), text.to_owned()]);
         with_value.chain(self.switches().map(|name| format!("-{name}"))).collect()
+    }
+
+    /// Adds the values to `flags`.
+    pub(crate) fn flags(&self, flags: Flags) -> anyhow::Result<Flags> {
+        let text = |text: &str| text.trim().to_owned();
+        let seen_tso = match self.seen_tso.trim() {
+            "" => 0,
+            tso => tso
+                .parse()
+                .map_err(|_| anyhow!("invalid value {tso:?} for flag -seen-tso: not an integer"))?,
+        };
+        Ok(Flags {
+            table: binlog_cli::split_list(self.table.trim()),
+            key: text(&self.key),
+            condition: text(&self.condition),
+            txn: text(&self.txn),
+            start: text(&self.start),
+            stop: text(&self.stop),
+            before: text(&self.before),
+            seen_tso,
+            overwrite: self.overwrite,
+            allow_gaps: self.allow_gaps || flags.allow_gaps,
+            ..flags
+        })
     }
 }
 
@@ -174,11 +200,39 @@ mod tests {
     const NOW: Ts = Ts::compose(1_795_000_000_000, 0);
 
     fn range_settings(scope: &Scope) -> binlog_range::RangeSettings {
-        let arguments =
-            ["-from-store=a".to_owned()].into_iter().chain(scope.arguments(NOW)).map(OsString::from);
+        let arguments = ["-from-store=a".to_owned()]
+            .into_iter()
+            .chain(scope.with_exact_times(NOW).arguments())
+            .map(OsString::from);
         match Task::load(Command::Look, arguments, |_| None, NOW) {
             Ok((Task::Look(settings), _)) => settings.range,
             other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn a_page_runs_the_command_that_it_shows() {
+        let scope = Scope {
+            table: " shop.orders,`a,b`.c".into(),
+            key: String::new(),
+            condition: "id = 5".into(),
+            txn: "405367742791680001".into(),
+            start: "2018-01-01 12:00".into(),
+            stop: String::new(),
+            before: "12:30".into(),
+            seen_tso: "7".into(),
+            overwrite: true,
+            allow_gaps: true,
+            offset: 0,
+        };
+        let row = Scope { key: "5".into(), stop: "12:30".into(), ..Scope::default().of_table("shop.orders") };
+        for (command, scope) in [(Command::Undo, scope), (Command::Look, row)] {
+            let scope = scope.with_exact_times(NOW);
+            let words = ["-from-store=a".to_owned()].into_iter().chain(scope.arguments()).map(OsString::from);
+            let (shown, _) = Task::load(command, words, |_| None, NOW).unwrap();
+            let flags = scope.flags(Flags { from_store: vec!["a".into()], ..Flags::default() }).unwrap();
+            let run = Task::from_flags(command, flags, &|_| None, NOW).unwrap();
+            assert_eq!(format!("{run:?}"), format!("{shown:?}"));
         }
     }
 

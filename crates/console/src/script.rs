@@ -30,7 +30,7 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Plans the undo of what `scope` selects.
 pub(crate) async fn plan(console: &Console, scope: &Scope) -> anyhow::Result<UndoPlan> {
-    Command::new(console, "undo", scope).with(&["-memory", &console.settings.memory]).plan_undo().await
+    Command::new(console, "undo", scope).plan_undo().await
 }
 
 /// Each script has its own name. A browser renames a second file with the same name, and the page's command would then apply

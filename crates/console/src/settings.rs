@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 
 use binlog_cli::{EarlyExit, Flag, Group, HostPort, Program};
 use binlog_range::Source;
-use binlog_reparo::{Command, LogSettings, WindowSettings, source_arguments};
+use binlog_reparo::{Command, Flags, LogSettings, WindowSettings, source_arguments};
 use binlog_types::{ByteSize, Ts};
 use serde::Deserialize;
 use toml::Value;
@@ -51,15 +51,6 @@ pub static PROGRAM: LazyLock<Program> = LazyLock::new(|| {
     }
 });
 
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, rename_all = "kebab-case")]
-struct Flags {
-    addr: String,
-    memory: String,
-    temp_dir: String,
-    unknown_ddl: String,
-}
-
 /// The settings of the console.
 #[derive(Debug)]
 pub(crate) struct Settings {
@@ -69,10 +60,10 @@ pub(crate) struct Settings {
     pub(crate) window: WindowSettings,
     /// The log, the time zone and the masks.
     pub(crate) log: LogSettings,
-    /// The arguments that every reparo command gets.
+    /// The flags that every command gets.
+    pub(crate) flags: Flags,
+    /// The same for the commands that the pages show, without `-memory`.
     pub(crate) arguments: Vec<String>,
-    /// The value of `-memory` for an undo.
-    pub(crate) memory: String,
 }
 
 impl Settings {
@@ -91,9 +82,10 @@ impl Settings {
     }
 
     fn from_values(values: &Value, now: Ts) -> anyhow::Result<Self> {
-        let (flags, log) = (Flags::deserialize(values.clone())?, LogSettings::deserialize(values.clone())?);
-        let Some(address) = HostPort::parse(&flags.addr).filter(|address| !address.host.is_empty()) else {
-            anyhow::bail!("-addr {}: write HOST:PORT, for example 127.0.0.1:8260", flags.addr);
+        let ((flags, _), log) = (Flags::of_window(values)?, LogSettings::deserialize(values.clone())?);
+        let addr = values.get("addr").and_then(Value::as_str).unwrap_or_default();
+        let Some(address) = HostPort::parse(addr).filter(|address| !address.host.is_empty()) else {
+            anyhow::bail!("-addr {addr}: write HOST:PORT, for example 127.0.0.1:8260");
         };
         if let Err(error) = flags.memory.parse::<ByteSize>() {
             anyhow::bail!("-memory: {error}");
@@ -102,17 +94,30 @@ impl Settings {
         make_paths_absolute(&mut window);
 
         let mut arguments = source_arguments(&window.range);
-        if !flags.temp_dir.is_empty() {
-            arguments
-                .extend(["-temp-dir".to_owned(), absolute(flags.temp_dir.as_ref()).display().to_string()]);
+        if !flags.temp_dir.as_os_str().is_empty() {
+            arguments.extend(["-temp-dir".to_owned(), absolute(&flags.temp_dir).display().to_string()]);
         }
         if window.range.unknown_ddl != Default::default() {
-            arguments.extend(["-unknown-ddl".to_owned(), flags.unknown_ddl]);
+            arguments.extend(["-unknown-ddl".to_owned(), flags.unknown_ddl.clone()]);
         }
         if window.range.allow_gaps {
             arguments.push("-allow-gaps".to_owned());
         }
-        Ok(Settings { address, window, log, arguments, memory: flags.memory })
+        // The configuration file may also have a range and a destination, for reparo.
+        let Flags { from, from_pump, pd_urls, cluster_dir, from_store, data_dir, security, .. } = flags;
+        let Flags { temp_dir, unknown_ddl, allow_gaps, memory, .. } = flags;
+        let source = Flags {
+            from,
+            from_pump,
+            pd_urls,
+            cluster_dir,
+            from_store,
+            data_dir,
+            security,
+            ..Flags::default()
+        };
+        let flags = Flags { temp_dir, unknown_ddl, allow_gaps, memory, ..source };
+        Ok(Settings { address, window, log, flags, arguments })
     }
 }
 

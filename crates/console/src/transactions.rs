@@ -62,7 +62,7 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     let without_condition = Scope { condition: String::new(), ..scope.within(range) };
     let mut largest = Vec::new();
     if next.is_some() && scope.condition.trim().is_empty() && scope.offset == 0 {
-        let activity = Command::new(console, "activity", &limited).with(&["-by", "1d", "-top", when::TOP]);
+        let activity = Command::new(console, "activity", &limited).by("1d", when::TOP);
         largest = activity.activity().await?.largest_transactions;
         largest.retain(|transaction| transaction.rows >= LARGE_ROWS);
     }

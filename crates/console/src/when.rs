@@ -17,7 +17,7 @@ use crate::scope::Scope;
 use crate::{findings, heat_map, peaks, query, text};
 
 /// How many of the largest transactions to find. The pumps read two blocks for each.
-pub(crate) const TOP: &str = "4";
+pub(crate) const TOP: i64 = 4;
 
 pub(crate) async fn page(State(console): State<Arc<Console>>, Query(scope): Query<Scope>) -> Response {
     let top = html! {
@@ -37,7 +37,7 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     let (range, limited) = extent.limit(console, scope)?;
     let axis = Axis::new(range);
     let interval = format!("{}s", axis.interval.as_secs());
-    let command = Command::new(console, "activity", &limited).with(&["-by", &interval, "-top", TOP]);
+    let command = Command::new(console, "activity", &limited).by(&interval, TOP);
     let activity = command.activity().await?;
     let (peaks, counts) = (peaks::find(&activity), activity.summary.counts);
     Ok(html! {

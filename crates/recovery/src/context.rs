@@ -20,12 +20,17 @@ impl Context {
     ///
     /// This polls `shutdown` only once the task can react. Before that, it has changed nothing, so a signal may end the
     /// process in the usual way.
-    pub async fn run_until<T>(&self, shutdown: impl Future<Output = ()>, task: impl Future<Output = T>) -> T {
+    pub fn run_until<T>(
+        &self,
+        shutdown: impl Future<Output = ()>,
+        task: impl Future<Output = T>,
+    ) -> impl Future<Output = T> {
         let shutdown = async {
             self.is_watching.cancelled().await;
             shutdown.await;
         };
-        binlog_cli::stop_on(shutdown, &self.stop, task).await
+        // The tasks are large. In a box, they do not make each caller large.
+        binlog_cli::stop_on(shutdown, &self.stop, Box::pin(task))
     }
 
     #[cfg(test)]

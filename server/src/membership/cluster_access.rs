@@ -4,7 +4,7 @@ use binlog_cluster::{EmbeddedCluster, PdClient, Registry};
 use binlog_types::ClusterId;
 
 use crate::error::Error;
-use crate::settings::config::Settings;
+use crate::settings::checked::Settings;
 
 /// How many times the pump tries to reach PD when it starts. A failed attempt takes ten seconds.
 const MAX_PD_ATTEMPTS: u32 = 10;

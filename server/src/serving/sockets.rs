@@ -6,7 +6,7 @@ use std::path::Path;
 use tokio::net::{TcpSocket, UnixListener};
 
 use crate::error::Error;
-use crate::settings::config::Settings;
+use crate::settings::checked::Settings;
 
 /// Reserves the address without listening yet.
 pub(crate) async fn bind(settings: &Settings) -> Result<(TcpSocket, SocketAddr), Error> {

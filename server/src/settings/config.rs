@@ -1,19 +1,15 @@
-//! The pump's settings, in raw form (`Config`) and in validated form (`Settings`).
+//! Declares the pump's settings, as the user writes them.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
-use binlog_cli::{HostPort, HttpGuard, default_ip_address, normalize_pd_urls};
-use binlog_types::{ByteSize, CommitTs, NodeId, Retention, TlsConfig, capped_seconds, parse_retention};
+use binlog_cli::declare::{in_file, integer, list, listed, section, shared, switch, text};
+use binlog_cli::shared_flags::{HTTP_GUARD_ALL, HTTP_TOKEN_FILE, METRICS_ADDR, METRICS_INTERVAL, TLS};
+use binlog_types::{ByteSize, CommitTs, TlsConfig};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 
-use crate::Error;
-use crate::retention::archive::settings::ArchiveSettings;
+use super::groups::{ARCHIVE, CAPTURE, CLUSTER, COMPATIBILITY, HTTP, LOG, SERVING, STORE};
 use crate::retention::free_space::SpaceProbe;
-use crate::writing::capture::settings::CaptureSettings;
-
-const DEFAULT_PORT: u16 = 8250;
 
 /// How to answer a drainer that asks for binlogs which GC has deleted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -26,384 +22,139 @@ pub enum PurgedPull {
     Clamp,
 }
 
-/// The `[storage]` section.
-#[derive(Clone, Debug, PartialEq, Deserialize)]
-#[serde(rename_all = "kebab-case", default, deny_unknown_fields)]
-pub struct StorageConfig {
-    /// Sync every write before it is acknowledged. With `false`, a power failure loses acknowledged binlogs. Default: true.
-    pub sync_log: bool,
-    /// Has no effect. In the Go version of TiDB Binlog ("the original"), it limits a queue.
-    #[serde(rename = "kv_chan_cap")]
-    pub kv_chan_cap: i64,
-    /// Log writes that take longer than this, in seconds. Default: 1.
-    #[serde(rename = "slow_write_threshold")]
-    pub slow_write_threshold: f64,
-    /// Refuse prewrites while the free disk space is at or below this size. Default: 10 GiB. 0: never.
-    pub stop_write_at_available_space: ByteSize,
-    /// Build an index of the binlogs in the background, so that commands find single rows and tables fast. Default: true.
-    pub index: bool,
-    /// Has no effect. The settings of the original's key-value store.
-    pub kv: Option<IgnoredAny>,
-}
-
-impl Default for StorageConfig {
-    fn default() -> Self {
-        StorageConfig {
-            sync_log: true,
-            kv_chan_cap: 0,
-            slow_write_threshold: 1.0,
-            stop_write_at_available_space: ByteSize::gib(10),
-            index: true,
-            kv: None,
+binlog_cli::settings! {
+    /// The pump's settings as the user wrote them.
+    #[derive(Clone, Debug)]
+    pub struct Config {
+        CLUSTER => {
+            /// Addresses of PD.
+            pd_urls: Vec<String> = list("URL,…").default("http://127.0.0.1:2379"),
+            /// Run without PD: the directory that all nodes of this machine share.
+            cluster_dir: String = text("DIR"),
+            /// Listen here. Default: this machine's IP address, port 8250.
+            addr: String = text("HOST:PORT"),
+            /// The address under which others reach this pump. Default: -addr.
+            advertise_addr: String = text("HOST:PORT"),
+            /// Also listen on this unix socket, without TLS: unix:///PATH.
+            socket: String = text("URL"),
+            /// The name of this pump. Default: HOST:PORT. The first start writes it to DATA-DIR/.node; later
+            /// starts read it there.
+            node_id: String = text("NAME"),
+            /// How often the pump updates its entry in the registry.
+            heartbeat_interval: i64 = integer("SECONDS").default("2"),
+            /// Roll back a transaction whose lock has been expired for this long. Until then, its TiDB may be
+            /// alive, and readers wait. A shorter time can make a slow COMMIT fail.
+            #[serde(deserialize_with = "text_or_number")]
+            rollback_after: String = text("DURATION").default("200s"),
+            /// Start although another pump of this name had binlogs that are lost. Copy the commit_ts from
+            /// the error message. The pump records the loss as a gap.
+            #[serde(deserialize_with = "text_or_number")]
+            accept_loss: String = text("COMMIT_TS"),
+        }
+        CAPTURE => {
+            /// Read the changes from TiKV 6.5 or later, instead of receiving binlogs from TiDB. The first
+            /// start needs an empty data directory.
+            capture: bool = switch(),
+            /// The first start captures the transactions after this date or TSO. Default: the lowest
+            /// checkpoint of the drainers, or else now.
+            #[serde(deserialize_with = "text_or_number")]
+            capture_after: String = text("TIME"),
+            /// How far the capture may fall behind before TiKV may delete old versions that it still needs.
+            /// The pump then records a gap.
+            #[serde(deserialize_with = "text_or_number")]
+            capture_gc_ttl: String = text("DURATION").default("24h"),
+        }
+        STORE => {
+            /// The directory of the binlogs.
+            data_dir: PathBuf = text("DIR").default("data.pump"),
+            /// How long to keep binlogs: days, or a duration such as 8h or 30m.
+            #[serde(deserialize_with = "text_or_number")]
+            gc: String = text("DAYS").default("7"),
+            /// Delete binlogs of this age even if a drainer has not read them. Default: twice -gc. 0: never.
+            #[serde(deserialize_with = "text_or_number")]
+            gc_hard_cap: String = text("DAYS"),
+            /// The `[storage]` section.
+            storage: StorageConfig = section::<StorageConfig>(),
+        }
+        ARCHIVE => {
+            /// Upload the binlogs to s3://BUCKET/PREFIX. Readers find them there after GC. All pumps can use
+            /// the same URL.
+            archive: String = text("URL"),
+            /// How long the archive keeps binlogs: days, or a duration. 0: for ever.
+            #[serde(deserialize_with = "text_or_number")]
+            archive_days: String = text("DAYS").default("90"),
+            /// How often the pump uploads. If its disk is lost, so are the binlogs since the last upload.
+            archive_interval: String = text("DURATION").default("5m"),
+        }
+        SERVING => {
+            /// While no transactions commit, send drainers a fake binlog this often, to show them progress.
+            gen_binlog_interval: i64 = integer("SECONDS").name("fake-binlog-interval").default("3"),
+            /// If a drainer asks for purged binlogs: refuse it (error), or send only the binlogs that are
+            /// left (clamp), as TiDB Binlog's Go version does.
+            purged_pull: PurgedPull = text("error|clamp").default("error"),
+            /// How long offline-pump waits for drainers to read all binlogs, for example 30m. After that, the
+            /// pump stops as paused and keeps its binlogs. 0: no limit.
+            #[serde(deserialize_with = "text_or_number")]
+            drain_timeout: String = text("DURATION").default("0"),
+            /// The number of threads that serve connections. 0: half of the processors.
+            service_threads: i64 = integer("N").default("0"),
+            /// Refuse larger requests.
+            max_message_size: i64 = integer("BYTES").not_in_file().default("9223372036850581503"),
+        }
+        LOG => {
+            /// debug, info, warn, error or fatal.
+            log_level: String = text("LEVEL").name("L").default("info"),
+            /// Write the log to this file. Default: standard output.
+            log_file: String = text("FILE"),
+        }
+        HTTP => {
+            /// The `host:port` of a pushgateway. Empty: do not push.
+            #[serde(alias = "MetricsAddr")]
+            metrics_addr as "metricsaddr": String = shared(METRICS_ADDR),
+            /// The interval between pushes, in seconds. 0: do not push.
+            #[serde(alias = "MetricsInterval")]
+            metrics_interval as "metricsinterval": i64 = shared(METRICS_INTERVAL),
+            /// A file with the token for protected HTTP endpoints. Empty: no token is accepted.
+            http_token_file: String = shared(HTTP_TOKEN_FILE),
+            /// Whether the original's HTTP endpoints are protected, too.
+            http_guard_all: bool = shared(HTTP_GUARD_ALL),
+        }
+        TLS => {
+            /// The `[security]` section.
+            security: TlsConfig = listed(),
+        }
+        COMPATIBILITY => {
+            /// Measures the free disk space. Tests replace it.
+            #[serde(skip)]
+            space_probe: SpaceProbe = listed(),
+            /// For benchmarks that make their own timestamps: see [`binlog_storage::Options::oracle_ts`].
+            #[serde(skip)]
+            oracle_ts: CommitTs = listed(),
         }
     }
-}
 
-/// The pump's settings as the user wrote them. The help texts in [`crate::PROGRAM`] say more about each.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(rename_all = "kebab-case", default)]
-pub struct Config {
-    /// The pump's name. Empty: `HOSTNAME:PORT`.
-    pub node_id: String,
-    /// Where to listen, as `host:port` without a scheme.
-    pub addr: String,
-    /// Where other nodes reach this pump, as `host:port` without a scheme. Empty: `addr`.
-    pub advertise_addr: String,
-    /// A second socket to listen on, as `unix:///path`. Empty: none.
-    pub socket: String,
-    /// URLs of PD. Ignored if `cluster_dir` is set.
-    pub pd_urls: Vec<String>,
-    /// The embedded cluster's directory. Empty: the cluster has a PD.
-    pub cluster_dir: String,
-    /// The data directory.
-    pub data_dir: PathBuf,
-    /// Whether to read the changes from TiKV, instead of receiving binlogs from TiDB.
-    pub capture: bool,
-    /// The date or TSO after which the first capture begins. Empty: choose one.
-    #[serde(deserialize_with = "text_or_number")]
-    pub capture_after: String,
-    /// How far the capture may fall behind while it holds back TiKV's GC, as a duration.
-    #[serde(deserialize_with = "text_or_number")]
-    pub capture_gc_ttl: String,
-    /// How long a lock must have been expired before the pump rolls its transaction back, as a duration.
-    #[serde(deserialize_with = "text_or_number")]
-    pub rollback_after: String,
-    /// The interval between updates of this pump's entry in the registry, in seconds.
-    pub heartbeat_interval: i64,
-    /// How long to keep binlogs: a number of days, or a duration.
-    #[serde(deserialize_with = "text_or_number")]
-    pub gc: String,
-    /// How long to keep binlogs that a drainer has not read: a number of days, or a duration. Empty: twice `gc`. `0`:
-    /// no limit.
-    #[serde(deserialize_with = "text_or_number")]
-    pub gc_hard_cap: String,
-    /// The URL of the archive. Empty: none.
-    pub archive: String,
-    /// How long the archive keeps binlogs: a number of days, or a duration. `0`: for ever.
-    #[serde(deserialize_with = "text_or_number")]
-    pub archive_days: String,
-    /// The time between two uploads to the archive, as a duration.
-    pub archive_interval: String,
-    /// How to answer a drainer that asks for purged binlogs.
-    pub purged_pull: PurgedPull,
-    /// How long a closing pump waits for drainers, as a duration. `0`: no limit.
-    #[serde(deserialize_with = "text_or_number")]
-    pub drain_timeout: String,
-    /// Accept the loss of the binlogs, up to this commit_ts, of an earlier pump with the same name. Empty: no loss is
-    /// accepted.
-    #[serde(deserialize_with = "text_or_number")]
-    pub accept_loss: String,
-    /// Threads that serve connections. 0: half of the processors.
-    pub service_threads: i64,
-    /// `debug`, `info`, `warn`, `error` or `fatal`.
-    pub log_level: String,
-    /// Empty: standard output.
-    pub log_file: String,
-    /// The `host:port` of a pushgateway. Empty: do not push.
-    #[serde(rename = "metricsaddr", alias = "MetricsAddr")]
-    pub metrics_addr: String,
-    /// The interval between pushes, in seconds. 0: do not push.
-    #[serde(rename = "metricsinterval", alias = "MetricsInterval")]
-    pub metrics_interval: i64,
-    /// The interval between fake binlogs while no transactions commit, in seconds.
-    pub gen_binlog_interval: i64,
-    /// The largest gRPC message that is accepted, in bytes.
-    pub max_message_size: i64,
-    /// A file with the token for protected HTTP endpoints. Empty: no token is accepted.
-    pub http_token_file: String,
-    /// Whether the original's HTTP endpoints are protected, too.
-    pub http_guard_all: bool,
-    /// The `[security]` section.
-    pub security: TlsConfig,
     /// The `[storage]` section.
-    pub storage: StorageConfig,
-    /// Measures the free disk space. Tests replace it.
-    #[doc(hidden)]
-    #[serde(skip)]
-    pub space_probe: SpaceProbe,
-    /// For benchmarks that make their own timestamps: see [`binlog_storage::Options::oracle_ts`].
-    #[doc(hidden)]
-    #[serde(skip)]
-    pub oracle_ts: CommitTs,
-}
-
-impl Default for Config {
-    fn default() -> Self {
-        Config {
-            node_id: String::new(),
-            addr: String::new(),
-            advertise_addr: String::new(),
-            socket: String::new(),
-            pd_urls: vec!["http://127.0.0.1:2379".to_owned()],
-            cluster_dir: String::new(),
-            data_dir: PathBuf::from("data.pump"),
-            capture: false,
-            capture_after: String::new(),
-            capture_gc_ttl: "24h".to_owned(),
-            rollback_after: format!("{}s", binlog_cluster::ROLLBACK_AFTER.as_secs()),
-            heartbeat_interval: 2,
-            gc: "7".to_owned(),
-            gc_hard_cap: String::new(),
-            archive: String::new(),
-            archive_days: "90".to_owned(),
-            archive_interval: "5m".to_owned(),
-            purged_pull: PurgedPull::Error,
-            drain_timeout: "0".to_owned(),
-            accept_loss: String::new(),
-            service_threads: 0,
-            log_level: "info".to_owned(),
-            log_file: String::new(),
-            metrics_addr: String::new(),
-            metrics_interval: 15,
-            gen_binlog_interval: 3,
-            max_message_size: i64::MAX - (4 << 20),
-            http_token_file: String::new(),
-            http_guard_all: false,
-            security: TlsConfig::default(),
-            storage: StorageConfig::default(),
-            space_probe: SpaceProbe::default(),
-            oracle_ts: CommitTs::ZERO,
+    #[derive(Clone, Debug, PartialEq)]
+    #[serde(deny_unknown_fields)]
+    pub struct StorageConfig {
+        STORE => {
+            /// Sync each write to the disk before acknowledging it. Without it, a power failure loses
+            /// binlogs.
+            sync_log: bool = in_file("BOOL").default("true"),
+            /// Refuse prewrites when the disk has less free space than this. 0: no limit.
+            stop_write_at_available_space: ByteSize = in_file("SIZE").default("10GiB"),
+            /// Build an index of the binlogs in the background, so that reparo finds single rows and tables
+            /// fast.
+            index: bool = in_file("BOOL").default("true"),
+            /// Log writes that take longer than this.
+            slow_write_threshold as "slow_write_threshold": f64 = in_file("SECONDS").default("1"),
         }
-    }
-}
-
-/// The checked settings, with units and defaults.
-#[derive(Clone, Debug)]
-pub(crate) struct Settings {
-    pub(crate) node_id: Option<NodeId>,
-    pub(crate) addr: HostPort,
-    pub(crate) advertise_addr: HostPort,
-    /// The path of a second socket to listen on.
-    pub(crate) socket: Option<PathBuf>,
-    pub(crate) pd_urls: Vec<String>,
-    pub(crate) cluster_dir: Option<PathBuf>,
-    pub(crate) data_dir: PathBuf,
-    /// None: the pump receives binlogs from TiDB.
-    pub(crate) capture: Option<CaptureSettings>,
-    pub(crate) heartbeat_interval: Duration,
-    pub(crate) retention: Retention,
-    /// How long GC keeps binlogs that a drainer has not read. None: no limit.
-    pub(crate) retention_limit: Option<Retention>,
-    pub(crate) archive: Option<ArchiveSettings>,
-    pub(crate) purged_pull: PurgedPull,
-    /// How long a closing pump waits for drainers. None: no limit.
-    pub(crate) drain_timeout: Option<Duration>,
-    pub(crate) rollback_after: Duration,
-    /// The operator accepts the loss of the binlogs, up to this commit_ts, of an earlier pump with the same name.
-    pub(crate) accepted_loss: Option<CommitTs>,
-    pub(crate) service_threads: usize,
-    pub(crate) fake_binlog_interval: Duration,
-    pub(crate) max_message_size: usize,
-    pub(crate) slow_write_threshold: Duration,
-    pub(crate) min_free_bytes: u64,
-    pub(crate) sync_writes: bool,
-    pub(crate) builds_index: bool,
-    /// The address of a pushgateway, and the interval between pushes.
-    pub(crate) metrics_push: Option<(String, Duration)>,
-    pub(crate) http_guard: HttpGuard,
-    pub(crate) security: TlsConfig,
-    pub(crate) space_probe: SpaceProbe,
-    pub(crate) oracle_ts: CommitTs,
-}
-
-impl Config {
-    fn rollback_after(&self) -> Result<Duration, String> {
-        // The other durations take a number for days.
-        match self.rollback_after.trim().parse::<u64>() {
-            Ok(number) => Err(format!("add a unit, such as {number}s")),
-            Err(_) => parse_retention(&self.rollback_after).map_err(|error| error.to_string()),
+        COMPATIBILITY => {
+            /// Ignored.
+            kv_chan_cap as "kv_chan_cap": i64 = in_file("N"),
+            /// Has no effect. The settings of the original's key-value store.
+            kv: Option<IgnoredAny> = listed(),
         }
-    }
-
-    /// Runs the same checks as pump startup.
-    ///
-    /// # Errors
-    /// The first invalid setting.
-    pub fn validate(&self) -> Result<(), Error> {
-        self.to_settings()?;
-        Ok(binlog_cli::tls::check(&self.security)?)
-    }
-
-    /// Checks every setting, and fills in defaults.
-    ///
-    /// # Errors
-    /// The first invalid setting. If the original has the same check, the error text is the same.
-    pub(crate) fn to_settings(&self) -> Result<Settings, Error> {
-        let invalid = |text: String| Error::Config(text);
-        let retention = parse_gc(&self.gc)?;
-        let retention_limit = match self.gc_hard_cap.trim() {
-            "" => Some(retention.saturating_mul(2)),
-            "0" => None,
-            text => {
-                Some(parse_retention(text).map_err(|e| invalid(format!("parse gc-hard-cap failed: {e}")))?)
-            }
-        };
-        if retention_limit.is_some_and(|limit| limit < retention) {
-            return Err(invalid(format!("gc-hard-cap {} is shorter than gc {}", self.gc_hard_cap, self.gc)));
-        }
-        let addr_text = if self.addr.is_empty() {
-            format!("{}:{DEFAULT_PORT}", default_ip_address())
-        } else {
-            self.addr.clone()
-        };
-        let addr = HostPort::parse(&addr_text).ok_or_else(|| {
-            invalid(format!("bad ListenAddr host format: {addr_text:?}, write host:port without a scheme"))
-        })?;
-        let advertise_text = if self.advertise_addr.is_empty() { &addr_text } else { &self.advertise_addr };
-        let advertise_addr = HostPort::parse(advertise_text).ok_or_else(|| {
-            invalid(format!(
-                "bad AdvertiseAddr host format: {advertise_text:?}, write host:port without a scheme"
-            ))
-        })?;
-        if advertise_addr.host.is_empty() || advertise_addr.host == "0.0.0.0" {
-            return Err(invalid(format!(
-                "invalid advertiseAddr host: {:?}; others could not reach it, so set advertise-addr",
-                advertise_addr.host
-            )));
-        }
-        let socket = if self.socket.is_empty() { None } else { Some(socket_path(&self.socket)?) };
-        let drain_timeout = match self.drain_timeout.trim() {
-            "" | "0" => None,
-            text => {
-                Some(parse_retention(text).map_err(|e| invalid(format!("parse drain-timeout failed: {e}")))?)
-            }
-        };
-        let accepted_loss = match self.accept_loss.trim() {
-            "" => None,
-            text => Some(text.parse().map(CommitTs::new).map_err(|_| {
-                invalid(format!("accept-loss is {text:?}; write the commit_ts that the pump names when it refuses to start"))
-            })?),
-        };
-        let cluster_dir = (!self.cluster_dir.is_empty()).then(|| PathBuf::from(&self.cluster_dir));
-        let pd_urls = match cluster_dir {
-            Some(_) => Vec::new(),
-            None => normalize_pd_urls(&self.pd_urls, None).map_err(Error::Config)?,
-        };
-        let node_id = match self.node_id.trim() {
-            "" => None,
-            text => Some(NodeId::new(text).map_err(|e| invalid(e.to_string()))?),
-        };
-        let positive_seconds = |name: &str, value: i64| match u64::try_from(value) {
-            Ok(value) if value > 0 => Ok(capped_seconds(value)),
-            _ => Err(invalid(format!("{name} is {value}; it must be above 0"))),
-        };
-        let heartbeat_interval = if self.heartbeat_interval == 0 { 2 } else { self.heartbeat_interval };
-        let slow_write = Some(self.storage.slow_write_threshold).filter(|seconds| *seconds > 0.0);
-        Ok(Settings {
-            node_id,
-            addr,
-            advertise_addr,
-            socket,
-            pd_urls,
-            cluster_dir,
-            data_dir: if self.data_dir.as_os_str().is_empty() {
-                PathBuf::from("data.pump")
-            } else {
-                self.data_dir.clone()
-            },
-            capture: CaptureSettings::parse(
-                self.capture,
-                &self.capture_after,
-                &self.capture_gc_ttl,
-                self.cluster_dir.is_empty(),
-            )
-            .map_err(invalid)?,
-            heartbeat_interval: positive_seconds("heartbeat-interval", heartbeat_interval)?,
-            retention,
-            retention_limit,
-            archive: ArchiveSettings::parse(&self.archive, &self.archive_days, &self.archive_interval)
-                .map_err(invalid)?,
-            purged_pull: self.purged_pull,
-            drain_timeout,
-            rollback_after: self.rollback_after().map_err(|why| invalid(format!("rollback-after: {why}")))?,
-            accepted_loss,
-            service_threads: service_threads(self.service_threads)?,
-            fake_binlog_interval: positive_seconds("fake-binlog-interval", self.gen_binlog_interval)?,
-            max_message_size: usize::try_from(self.max_message_size).ok().filter(|n| *n > 0).ok_or_else(
-                || invalid(format!("max-message-size is {}; it must be above 0", self.max_message_size)),
-            )?,
-            slow_write_threshold: Duration::try_from_secs_f64(slow_write.unwrap_or(1.0))
-                .map_err(|e| invalid(format!("storage.slow_write_threshold: {e}")))?,
-            min_free_bytes: self.storage.stop_write_at_available_space.0,
-            sync_writes: self.storage.sync_log,
-            builds_index: self.storage.index,
-            metrics_push: self.metrics_push()?,
-            http_guard: HttpGuard::new(&self.http_token_file, self.http_guard_all)
-                .map_err(|e| invalid(e.to_string()))?,
-            security: self.security.clone(),
-            space_probe: self.space_probe.clone(),
-            oracle_ts: self.oracle_ts,
-        })
-    }
-}
-
-impl Config {
-    fn metrics_push(&self) -> Result<Option<(String, Duration)>, Error> {
-        match u64::try_from(self.metrics_interval) {
-            Err(_) => Err(Error::Config(format!(
-                "metrics-interval is {}; it must not be below 0",
-                self.metrics_interval
-            ))),
-            Ok(0) => Ok(None),
-            Ok(_) if self.metrics_addr.is_empty() => Ok(None),
-            Ok(interval) => Ok(Some((self.metrics_addr.clone(), capped_seconds(interval)))),
-        }
-    }
-}
-
-/// Parses the setting `gc`. The errors are the original's.
-fn parse_gc(text: &str) -> Result<Retention, Error> {
-    let text = text.trim();
-    let digits = text.strip_prefix('-').unwrap_or(text);
-    let is_zero = !digits.is_empty() && digits.chars().all(|c| matches!(c, '0' | '.' | 'h' | 'm' | 's'));
-    if is_zero || (text.starts_with('-') && parse_retention(digits).is_ok()) {
-        return Err(Error::Config(format!("GC is {text}, must bigger than 0")));
-    }
-    parse_retention(text).map_err(|e| {
-        Error::Config(format!(
-            "parse GC time failed, err: unsupported gc time {text}, etc: use 7 for 7 day, 7h for 7 hour ({e})"
-        ))
-    })
-}
-
-fn service_threads(configured: i64) -> Result<usize, Error> {
-    match usize::try_from(configured) {
-        Ok(0) => Ok(std::thread::available_parallelism().map_or(1, |n| (n.get() / 2).clamp(1, 16))),
-        Ok(n) if n <= 256 => Ok(n),
-        _ => Err(Error::Config(format!("service-threads is {configured}; it must be 0 to 256"))),
-    }
-}
-
-/// Returns the path in `unix:///path`. The original accepts the same values, but it listens on the part before the path.
-fn socket_path(socket: &str) -> Result<PathBuf, Error> {
-    let Some((scheme, rest)) = socket.split_once("://") else {
-        return Err(Error::Config(format!(
-            "parse Socket error: {socket:?} is no URL, write unix:///path/to/socket"
-        )));
-    };
-    match rest.find('/') {
-        Some(start) if scheme == "unix" && rest.len() > start + 1 => Ok(PathBuf::from(&rest[start..])),
-        _ => Err(Error::Config(format!("bad Socket addr format: {socket}, write unix:///path/to/socket"))),
     }
 }
 
@@ -419,80 +170,4 @@ fn text_or_number<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, 
         TextOrNumber::Number(number) => number.to_string(),
         TextOrNumber::Text(text) => text,
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn config(change: impl FnOnce(&mut Config)) -> Result<Settings, Error> {
-        let mut config = Config { addr: "127.0.0.1:8250".to_owned(), ..Config::default() };
-        change(&mut config);
-        config.to_settings()
-    }
-
-    fn text_of(result: Result<Settings, Error>) -> String {
-        result.expect_err("should be refused").to_string()
-    }
-
-    #[test]
-    fn the_defaults_pass() {
-        let settings = config(|_| {}).unwrap();
-        assert_eq!(settings.advertise_addr.to_string(), "127.0.0.1:8250");
-        assert_eq!(settings.retention_limit, Some(settings.retention * 2));
-        assert_eq!(settings.heartbeat_interval, Duration::from_secs(2));
-    }
-
-    #[test]
-    fn an_address_that_others_cannot_reach_is_refused() {
-        assert!(
-            text_of(config(|c| c.addr = "0.0.0.0:8250".to_owned())).contains("invalid advertiseAddr host")
-        );
-        let both = config(|c| {
-            c.addr = "0.0.0.0:8250".to_owned();
-            c.advertise_addr = "pump:8250".to_owned();
-        });
-        assert_eq!(both.unwrap().advertise_addr.to_string(), "pump:8250");
-        assert!(text_of(config(|c| c.addr = "http://a:1".to_owned())).contains("bad ListenAddr host format"));
-        assert_eq!(config(|c| c.addr = "[::1]:7".to_owned()).unwrap().addr.to_string(), "[::1]:7");
-    }
-
-    #[test]
-    fn urls_follow_the_originals_rule() {
-        let urls = |text: &str| {
-            let urls = vec![text.to_owned()];
-            config(|c| c.pd_urls = urls)
-        };
-        assert_eq!(urls("http://b:1, http://a:1").unwrap().pd_urls, ["http://a:1", "http://b:1"]);
-        assert!(text_of(urls("a:1")).contains("URL scheme must be http or https"));
-        assert!(text_of(urls("http://a:1/")).contains("URL must not contain a path"));
-        assert!(text_of(urls("http://a")).contains("does not have the form \"host:port\""));
-    }
-
-    #[test]
-    fn a_socket_is_a_url_with_a_path() {
-        let socket = |text: &str| config(|c| c.socket = text.to_owned());
-        for text in ["unix:///run/pump.sock", "unix://host:1/run/pump.sock"] {
-            assert_eq!(socket(text).unwrap().socket, Some(PathBuf::from("/run/pump.sock")));
-        }
-        assert!(text_of(socket("/run/pump.sock")).contains("parse Socket error"));
-        assert!(text_of(socket("unix://pump.sock")).contains("bad Socket addr format"));
-    }
-
-    #[test]
-    fn intervals_and_retention_are_checked() {
-        assert!(text_of(config(|c| c.gen_binlog_interval = 0)).contains("must be above 0"));
-        assert!(text_of(config(|c| c.gc = "7d".to_owned())).contains("parse GC time failed"));
-        for gc in ["0", "-1", "0h", "-30m"] {
-            let text = text_of(config(|c| c.gc = gc.to_owned()));
-            assert_eq!(text, format!("GC is {gc}, must bigger than 0"));
-        }
-        assert_eq!(
-            config(|c| c.drain_timeout = "10m".to_owned()).unwrap().drain_timeout,
-            Some(Duration::from_secs(600))
-        );
-        assert!(text_of(config(|c| c.drain_timeout = "soon".to_owned())).contains("drain-timeout"));
-        assert!(text_of(config(|c| c.gc_hard_cap = "1h".to_owned())).contains("shorter than gc"));
-        assert!(config(|c| c.gc_hard_cap = "0".to_owned()).unwrap().retention_limit.is_none());
-    }
 }

@@ -3,11 +3,11 @@
 use std::ffi::OsString;
 
 use anyhow::Context as _;
+use binlog_cli::declare::{Section as _, list, listed, switch, text};
 use binlog_cli::{EarlyExit, Flag, Group, Program, normalize_pd_urls, read_token, tls};
 use binlog_range::NamedSources;
 use binlog_types::{TlsConfig, parse_zone, set_output_zone};
 use jiff::tz::TimeZone;
-use serde::Deserialize;
 
 const DEFAULT_PD: &str = "127.0.0.1:2379";
 
@@ -54,76 +54,17 @@ pub const PROGRAM: Program = Program {
         ("encrypt", "Encrypt a password for the drainer's configuration file."),
     ],
     env_prefix: "",
+    settings: Config::flags,
     groups: &[CLUSTER, COMMAND, TLS, OLDER_NAMES],
     flags_of_other_commands: &[],
 };
 
-const CLUSTER: Group = Group::new(
-    "Cluster",
-    &[
-        Flag::list(
-            "from",
-            "WHERE",
-            "pd://HOST:PORT: the cluster of this PD. A directory: a cluster without PD. Default: pd://127.0.0.1:2379.",
-        )
-        .repeatable(),
-    ],
-);
+const CLUSTER: Group = Group::new("Cluster", &[]);
 
 /// Legacy flags: those that `-from` replaces, and the original's `-cmd`.
-const OLDER_NAMES: Group = Group::new(
-    "Older names",
-    &[
-        Flag::text("cmd", "COMMAND", "The command, if it is not the first word.").default("pumps"),
-        Flag::list("pd-urls", "URL,…", "Addresses of PD."),
-        Flag::text("cluster-dir", "DIR", "The directory of a cluster without PD."),
-    ],
-)
-.note("These still work:");
+const OLDER_NAMES: Group = Group::new("Older names", &[]).note("These still work:");
 
-const COMMAND: Group = Group::new(
-    "Command",
-    &[
-        Flag::text("node-id", "NAME", "The pump or drainer."),
-        Flag::switch("show-offline-nodes", "For pumps and drainers: also list nodes that are offline."),
-        Flag::switch(
-            "force",
-            "For offline-pump: do not wait for drainers. They lose the binlogs that they have not read. For release: also end the holds of others.",
-        ),
-        Flag::text("commit-ts", "COMMIT_TS", "For skip: the transaction or DDL."),
-        Flag::text("table", "DB.TABLE", "For trust: the table, as the doctor names it."),
-        Flag::text("for", "DURATION", "For hold: how long it lasts.").default("24h"),
-        Flag::switch(
-            "pause-drainers",
-            "For hold: also pause all drainers. They still apply the binlogs that they have already fetched.",
-        ),
-        Flag::text(
-            "state",
-            "STATE",
-            "For update-pump and update-drainer: online, pausing, paused, closing or offline.",
-        ),
-        Flag::text("data-dir", "DIR", "For generate_meta: the directory of the savepoint file.")
-            .default("binlog_position"),
-        Flag::text(
-            "time-zone",
-            "ZONE",
-            "The zone of all times that people read, for example Asia/Shanghai. For generate_meta: also write the time in this zone. Default: the zone of this machine.",
-        ),
-        Flag::text("format", "text|json", "For actions and doctor: json writes one object a line.")
-            .default("text"),
-        Flag::text("timeout", "DURATION", "For doctor: how long to wait for an answer.").default("5s"),
-        Flag::text(
-            "text",
-            "TEXT",
-            "For encrypt: the password. `-`: read it from standard input, so that the list of processes does not show it.",
-        ),
-        Flag::text(
-            "http-token-file",
-            "FILE",
-            "For skip, trust, -force and doctor from another machine: the token in the node's http-token-file.",
-        ),
-    ],
-);
+const COMMAND: Group = Group::new("Command", &[]);
 
 const TLS: Group = Group::new(
     "TLS",
@@ -134,56 +75,62 @@ const TLS: Group = Group::new(
     ],
 );
 
-/// The values of the flags.
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "kebab-case", default)]
-pub struct Config {
-    pub(crate) cmd: String,
-    pub(crate) node_id: String,
-    pub(crate) state: String,
-    pub(crate) show_offline_nodes: bool,
-    pub(crate) from: Vec<String>,
-    pub(crate) pd_urls: Vec<String>,
-    pub(crate) cluster_dir: String,
-    pub(crate) commit_ts: String,
-    pub(crate) table: String,
-    #[serde(rename = "for")]
-    pub(crate) hold_length: String,
-    pub(crate) pause_drainers: bool,
-    pub(crate) data_dir: String,
-    pub(crate) time_zone: String,
-    pub(crate) format: String,
-    pub(crate) timeout: String,
-    pub(crate) text: String,
-    pub(crate) force: bool,
-    pub(crate) http_token_file: String,
-    #[serde(flatten)]
-    pub(crate) tls: TlsConfig,
-}
-
-impl Default for Config {
-    fn default() -> Self {
-        let empty = String::new;
-        Config {
-            cmd: "pumps".to_owned(),
-            node_id: empty(),
-            state: empty(),
-            show_offline_nodes: false,
-            from: Vec::new(),
-            pd_urls: Vec::new(),
-            cluster_dir: empty(),
-            commit_ts: empty(),
-            table: empty(),
-            hold_length: "24h".to_owned(),
-            pause_drainers: false,
-            data_dir: empty(),
-            time_zone: empty(),
-            format: "text".to_owned(),
-            timeout: "5s".to_owned(),
-            text: empty(),
-            force: false,
-            http_token_file: empty(),
-            tls: TlsConfig::default(),
+binlog_cli::settings! {
+    /// The values of the flags.
+    #[derive(Debug)]
+    pub struct Config {
+        CLUSTER => {
+            /// pd://HOST:PORT: the cluster of this PD. A directory: a cluster without PD. Default:
+            /// pd://127.0.0.1:2379.
+            from: Vec<String> = list("WHERE").repeatable(),
+        }
+        OLDER_NAMES => {
+            /// The command, if it is not the first word.
+            cmd: String = text("COMMAND").default("pumps"),
+            /// Addresses of PD.
+            pd_urls: Vec<String> = list("URL,…"),
+            /// The directory of a cluster without PD.
+            cluster_dir: String = text("DIR"),
+        }
+        COMMAND => {
+            /// The pump or drainer.
+            node_id: String = text("NAME"),
+            /// For pumps and drainers: also list nodes that are offline.
+            show_offline_nodes: bool = switch(),
+            /// For offline-pump: do not wait for drainers. They lose the binlogs that they have not read. For
+            /// release: also end the holds of others.
+            force: bool = switch(),
+            /// For skip: the transaction or DDL.
+            commit_ts: String = text("COMMIT_TS"),
+            /// For trust: the table, as the doctor names it.
+            table: String = text("DB.TABLE"),
+            /// For hold: how long it lasts.
+            hold_length as "for": String = text("DURATION").default("24h"),
+            /// For hold: also pause all drainers. They still apply the binlogs that they have already
+            /// fetched.
+            pause_drainers: bool = switch(),
+            /// For update-pump and update-drainer: online, pausing, paused, closing or offline.
+            state: String = text("STATE"),
+            /// For generate_meta: the directory of the savepoint file.
+            data_dir: String = text("DIR").default("binlog_position"),
+            /// The zone of all times that people read, for example Asia/Shanghai. For generate_meta: also
+            /// write the time in this zone. Default: the zone of this machine.
+            time_zone: String = text("ZONE"),
+            /// For actions and doctor: json writes one object a line.
+            format: String = text("text|json").default("text"),
+            /// For doctor: how long to wait for an answer.
+            timeout: String = text("DURATION").default("5s"),
+            /// For encrypt: the password. `-`: read it from standard input, so that the list of processes
+            /// does not show it.
+            text: String = text("TEXT"),
+            /// For skip, trust, -force and doctor from another machine: the token in the node's
+            /// http-token-file.
+            http_token_file: String = text("FILE"),
+        }
+        TLS => {
+            /// The files for TLS.
+            #[serde(flatten)]
+            tls: TlsConfig = listed(),
         }
     }
 }

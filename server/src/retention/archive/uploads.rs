@@ -16,7 +16,7 @@ use super::settings::ArchiveSettings;
 use crate::context::SharedContext;
 use crate::data_dir::DataDir;
 use crate::error::Error;
-use crate::settings::config::Settings;
+use crate::settings::checked::Settings;
 
 /// How long the start waits for the bucket. TiDB needs the pump, also while the bucket is down.
 const START_TIMEOUT: Duration = Duration::from_secs(10);

@@ -13,7 +13,7 @@ use super::pump::Responses;
 use super::scan::ScanStream;
 use super::{reader, schema, status};
 use crate::context::SharedContext;
-use crate::settings::config::Settings;
+use crate::settings::checked::Settings;
 
 const PROTOCOL_VERSION: u32 = 1;
 const FEATURES: [&str; 3] = ["scan", "schema", "selection"];

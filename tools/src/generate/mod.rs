@@ -4,9 +4,16 @@
 //! - `tools generate KIND NAME` prints one file, for example `tools generate man reparo-undo` or
 //!   `tools generate bash pump`.
 
-use anyhow::{Context as _, bail};
-use binlog_cli::{Program, Shell, completion_script, manual_page};
+mod command;
+mod completions;
+mod manual_page;
 
+use anyhow::{Context as _, bail};
+use binlog_cli::Program;
+use clap_complete::Shell;
+
+use self::completions::completion_script;
+use self::manual_page::manual_page;
 use crate::{ctl, flags, stdout};
 
 /// A program, and its commands with their own flags.
@@ -62,7 +69,7 @@ fn file(kind: &str, name: &str) -> anyhow::Result<String> {
     if kind == "man" {
         let mut pages = programs
             .flat_map(|known| known.commands.into_iter().map(|(_, program)| program).chain([known.program]));
-        return Ok(manual_page(pages.find(|program| page_name(program) == name).with_context(unknown_name)?));
+        return manual_page(pages.find(|program| page_name(program) == name).with_context(unknown_name)?);
     }
     let (_, shell) = SHELLS.iter().find(|(shell, _)| *shell == kind).with_context(unknown_name)?;
     let known = programs.find(|known| known.program.name == name).with_context(unknown_name)?;

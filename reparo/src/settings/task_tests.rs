@@ -1,9 +1,11 @@
 //! Command lines, files, and settings that contradict each other.
 
+use std::path::PathBuf;
+
 use binlog_range::{RunningPumps, Source};
 
 use super::*;
-use crate::flag_values::DestDb;
+use crate::flags::DestDb;
 
 const PUMPS: [&str; 3] = ["-from-pump", "-cluster-dir", "d"];
 

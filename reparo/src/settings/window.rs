@@ -7,8 +7,9 @@ use binlog_recovery::{Error, Window};
 use binlog_types::Ts;
 use toml::Value;
 
-use crate::common_flags;
-use crate::flag_values::{RangeFlags, TableFlags, invalid, read_group};
+use super::request::Request;
+use super::{invalid, read};
+use crate::flags::Flags;
 
 /// Where the binlogs and the backups are.
 #[derive(Clone, Debug)]
@@ -27,20 +28,23 @@ impl WindowSettings {
     /// # Errors
     /// [`Error::Config`] for values that contradict each other or cannot be read.
     pub fn from_values(values: &Value, now: Ts) -> Result<Self, Error> {
-        let mut values = values.clone();
-        let [backups, format] = match values.as_table_mut() {
-            Some(settings) => ["full-backup", "format"].map(|key| settings.remove(key)),
-            None => [None, None],
-        };
-        let is_json = match format.as_ref().and_then(Value::as_str).unwrap_or_default() {
+        let (mut flags, backups) = Flags::of_window(values)?;
+        let is_json = match std::mem::take(&mut flags.format).as_str() {
             "" | "text" => false,
             "json" => true,
             other => return invalid(format!("-format {other}: window writes only text or json")),
         };
-        let range: RangeFlags = read_group(&common_flags::translate(&values, now)?)?;
-        let paths = backups.as_ref().and_then(Value::as_array).into_iter().flatten();
-        let backups = paths.filter_map(Value::as_str).map(PathBuf::from).collect();
-        Ok(WindowSettings { range: range.range(&TableFlags::default())?, backups, is_json })
+        Ok(WindowSettings { range: Request::new(flags, now)?.range()?, backups, is_json })
+    }
+}
+
+impl Flags {
+    /// Reads the flags of `reparo window`, without its filters. Its `-full-backup` is a list, which comes second.
+    pub fn of_window(values: &Value) -> Result<(Self, Vec<PathBuf>), Error> {
+        let mut values = values.as_table().cloned().unwrap_or_default();
+        let backups = values.remove("full-backup").map(|paths| read(&paths)).transpose()?;
+        values.retain(|key, _| !matches!(key, "db" | "table" | "rename") && !key.starts_with("replicate-"));
+        Ok((read(&Value::Table(values))?, backups.unwrap_or_default()))
     }
 }
 

@@ -1,0 +1,34 @@
+//! The settings of `reparo backup`.
+
+use binlog_bucket::Location;
+use binlog_recovery::{BackupSettings, Error};
+
+use super::invalid;
+use super::output::Env;
+use super::request::{Request, positive};
+
+/// Turns the flags into settings.
+///
+/// # Errors
+/// [`Error::Config`] if `-live` or `-out` is missing.
+pub(super) fn settings(request: &Request, env: Env) -> Result<BackupSettings, Error> {
+    let Request { flags, output, .. } = request;
+    let live = output.live_server(&flags.live, env)?;
+    if !output.has_path() {
+        return invalid("backup needs a new directory: -out DIR");
+    }
+    let Some(connections) = positive(flags.worker_count) else {
+        return invalid("-c must be at least 1");
+    };
+    Ok(BackupSettings {
+        live,
+        range: request.range_with_optional_source()?,
+        tables_text: match flags.describe_tables().trim_start_matches(", ") {
+            "" => "all databases".to_owned(),
+            selected => selected.to_owned(),
+        },
+        directory: Location::new(&output.path).map_err(|error| Error::Config(error.to_string()))?,
+        dry_run: flags.dry_run,
+        connections,
+    })
+}

@@ -1,0 +1,266 @@
+//! Where a command writes, or which database it compares: what `-into`, `-format` and `-out` say, or their older names.
+
+use std::path::PathBuf;
+
+use binlog_cli::HostPort;
+use binlog_database::{Destination, MySqlDestination};
+use binlog_recovery::{ChangeFormat, DestinationSettings, Error, Format};
+
+use super::{has_path, has_text, invalid, refuse_both};
+use crate::flags::{DestDb, Flags};
+
+/// Returns the value of an environment variable.
+pub(super) type Env<'a> = &'a dyn Fn(&str) -> Option<String>;
+
+/// The environment variable with the password of `[dest-db]`.
+const PASSWORD_VARIABLE: &str = "Reparo_DEST_DB_PASSWORD";
+
+/// The environment variable with the password for `-live`. Without it, the destination's password applies.
+const LIVE_PASSWORD_VARIABLE: &str = "Reparo_LIVE_DB_PASSWORD";
+
+const MYSQL_PORT: u16 = 3306;
+
+const MISSING_DATABASE: &str = "dest-db config must not be empty: -dest-type mysql needs a configuration file with host, port and user in [dest-db]; or write -into mysql://USER@HOST:PORT";
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Kind {
+    Text,
+    Sql,
+    Json,
+    Csv,
+    Parquet,
+    /// The command only reads and checks the binlogs.
+    Nothing,
+    MySql,
+    Sqlite,
+}
+
+/// The output that the user has named. Each command accepts some kinds.
+#[derive(Debug)]
+pub(super) struct Output {
+    pub(super) kind: Kind,
+    /// The kind as the user would write it, for messages.
+    pub(super) name: String,
+    pub(super) path: PathBuf,
+    sql_dialect: String,
+    dest_db: DestDb,
+}
+
+impl Output {
+    pub(super) fn new(flags: &Flags) -> Result<Self, Error> {
+        let [into, format, dest_type] =
+            [("into", &flags.into), ("format", &flags.format), ("dest-type", &flags.dest_type)]
+                .map(|(name, text)| (name, has_text(text)));
+        let (out, dest_path) = (("out", has_path(&flags.out)), ("dest-path", has_path(&flags.dest_path)));
+        refuse_both(into, &[format, out, dest_type, dest_path])?;
+        refuse_both(format, &[dest_type])?;
+        refuse_both(out, &[dest_path])?;
+
+        let (format, dest_type) = (flags.format.trim(), flags.dest_type.trim());
+        let kind = match (format, dest_type) {
+            ("text", _) | ("", "" | "print") => Kind::Text,
+            ("sql", _) | ("", "sql") => Kind::Sql,
+            ("json", _) | ("", "json") => Kind::Json,
+            ("csv" | "csv-excel", _) | ("", "csv") => Kind::Csv,
+            ("parquet", _) | ("", "parquet") => Kind::Parquet,
+            ("", "memory") => Kind::Nothing,
+            ("", "mysql" | "tidb") => Kind::MySql,
+            ("", "sqlite") => Kind::Sqlite,
+            ("", _) => {
+                return invalid(format!(
+                    "dest type {dest_type} is not supported: use print, sql, json, csv, memory, mysql, tidb or sqlite"
+                ));
+            }
+            _ => {
+                return invalid(format!(
+                    "-format {format} is not known: use text, sql, json, csv, csv-excel or parquet"
+                ));
+            }
+        };
+        let output = Output {
+            kind,
+            name: [format, dest_type].concat(),
+            path: if has_path(&flags.out) { &flags.out } else { &flags.dest_path }.clone(),
+            sql_dialect: flags.sql_dialect.clone(),
+            dest_db: flags.dest_db.clone().unwrap_or_default(),
+        };
+        if has_text(&flags.into) { output.into_database(flags.into.trim()) } else { Ok(output) }
+    }
+
+    /// Applies `-into`. Its user, host and port override those of `[dest-db]`, whose password and certificates stay.
+    fn into_database(self, url: &str) -> Result<Self, Error> {
+        // With its slashes, `sqlite://a.db` would name a file in the root directory.
+        let file = url.strip_prefix("sqlite://").or_else(|| url.strip_prefix("sqlite:"));
+        if let Some(file) = file.filter(|file| !file.is_empty()) {
+            return Ok(Output { kind: Kind::Sqlite, name: "sqlite".into(), path: file.into(), ..self });
+        }
+        let Some(dest_db) = self.dest_db.at("into", url)? else {
+            return invalid("-into is not known: write mysql://USER@HOST:PORT or sqlite:FILE");
+        };
+        Ok(Output { kind: Kind::MySql, name: "mysql".into(), dest_db, ..self })
+    }
+
+    pub(super) fn has_path(&self) -> bool {
+        !self.path.as_os_str().is_empty()
+    }
+
+    /// Returns the destination of a command that writes text or changes a database.
+    pub(super) fn destination(&self, env: Env) -> Result<DestinationSettings, Error> {
+        let text = |format| Ok(DestinationSettings::Text { format, path: self.path.clone() });
+        let database = |database| Ok(DestinationSettings::Database(Box::new(database)));
+        let dialect = self.sql_dialect.parse().map_err(|e| Error::Config(format!("-sql-dialect: {e}")))?;
+        match self.kind {
+            Kind::Text => text(Format::Print),
+            Kind::Json => text(Format::Json),
+            Kind::Csv => text(Format::Csv),
+            Kind::Sql => text(Format::Sql(dialect)),
+            Kind::Parquet => invalid("-format parquet works only with `reparo look` and `reparo diff`"),
+            Kind::MySql if self.dest_db.host.is_empty() => invalid(MISSING_DATABASE),
+            Kind::MySql | Kind::Nothing if self.has_path() => invalid(format!(
+                "-dest-path names a file, and -dest-type {} writes none: leave one of them out",
+                self.name
+            )),
+            Kind::Nothing => text(Format::Nothing),
+            Kind::MySql => database(Destination::MySql(self.dest_db.server(self.dest_db.password(env)?))),
+            Kind::Sqlite if !self.has_path() => {
+                invalid("-dest-type sqlite needs -dest-path=FILE; or write -into sqlite:FILE")
+            }
+            Kind::Sqlite if binlog_bucket::is_url(&self.path.to_string_lossy()) => {
+                invalid("the SQLite file must be a local file, but it is a URL")
+            }
+            Kind::Sqlite => database(Destination::Sqlite(self.path.clone())),
+        }
+    }
+
+    /// Returns the database. None: the output is text.
+    pub(super) fn database(&self, env: Env) -> Result<Option<Destination>, Error> {
+        Ok(match self.destination(env)? {
+            DestinationSettings::Database(database) => Some(*database),
+            DestinationSettings::Text { .. } => None,
+        })
+    }
+
+    /// Returns the format of a command that only shows changes.
+    pub(super) fn change_format(&self, env: Env) -> Result<ChangeFormat, Error> {
+        match self.kind {
+            Kind::Text => Ok(ChangeFormat::Description),
+            Kind::Parquet if self.has_path() => Ok(ChangeFormat::Parquet),
+            Kind::Parquet => {
+                invalid("-format parquet writes many files: add -out DIR or -out s3://BUCKET/PREFIX")
+            }
+            Kind::Json | Kind::Csv | Kind::Sql => Ok(match self.destination(env)? {
+                DestinationSettings::Text { format, .. } => ChangeFormat::Text(format),
+                DestinationSettings::Database(_) => ChangeFormat::Description,
+            }),
+            Kind::Nothing | Kind::MySql | Kind::Sqlite => invalid(format!(
+                "this command does not write to {}: use -format with text, sql, json, csv or parquet",
+                self.name
+            )),
+        }
+    }
+
+    /// Returns the running database of `-live`. What `url` does not say comes from the destination.
+    pub(super) fn live_server(&self, url: &str, env: Env) -> Result<MySqlDestination, Error> {
+        let Some(live) = self.dest_db.at("live", url.trim())? else {
+            return invalid("name the database to read: -live mysql://USER@HOST:PORT");
+        };
+        let password = password_in(LIVE_PASSWORD_VARIABLE, env).map_or_else(|| live.password(env), Ok)?;
+        Ok(live.server(password))
+    }
+}
+
+impl DestDb {
+    /// The same settings for the server of `url`, which is the value of `flag`. None: it is no URL of a server.
+    fn at(&self, flag: &str, url: &str) -> Result<Option<Self>, Error> {
+        let Some(server) = url.strip_prefix("mysql://") else { return Ok(None) };
+        let (user, address) = server.rsplit_once('@').unwrap_or(("", server));
+        if user.contains(':') {
+            // The error must not repeat the password.
+            return invalid(format!(
+                "-{flag} must not contain a password, because other users of this machine can see it. Set the environment variable \
+                 {PASSWORD_VARIABLE}, or name a file in the configuration file ([dest-db] password-file)"
+            ));
+        }
+        let url = binlog_cli::without_password(url);
+        let address = address.strip_suffix('/').unwrap_or(address);
+        if address.contains('/') {
+            return invalid(format!(
+                "-{flag} {url}: name only the server. -rename restores a database under another name"
+            ));
+        }
+
+        let has_port = !address.ends_with(']') && address.contains(':');
+        let address = if has_port { address.to_owned() } else { format!("{address}:{MYSQL_PORT}") };
+        let Some(HostPort { host, port }) =
+            HostPort::parse(&address).filter(|server| !server.host.is_empty())
+        else {
+            return invalid(format!("-{flag} {url}: write mysql://USER@HOST:PORT"));
+        };
+        let user = if user.is_empty() { &self.user } else { user }.to_owned();
+        Ok(Some(DestDb { host, port, user, ..self.clone() }))
+    }
+
+    fn server(&self, password: String) -> MySqlDestination {
+        MySqlDestination {
+            host: self.host.clone(),
+            port: if self.port == 0 { MYSQL_PORT } else { self.port },
+            user: self.user.clone(),
+            password,
+            tls: self.security.clone(),
+            ..MySqlDestination::default()
+        }
+    }
+
+    /// Returns the password from the configuration file, from `password-file`, or from the environment.
+    pub(super) fn password(&self, env: impl Fn(&str) -> Option<String>) -> Result<String, Error> {
+        let path = &self.password_file;
+        if path.as_os_str().is_empty() {
+            return Ok(match self.password.as_str() {
+                "" => password_in(PASSWORD_VARIABLE, env).unwrap_or_default(),
+                given => given.to_owned(),
+            });
+        }
+        if !self.password.is_empty() {
+            return invalid("[dest-db] has both password and password-file: give one of them");
+        }
+        let text = std::fs::read_to_string(path)
+            .map_err(|e| Error::Config(format!("[dest-db] password-file {}: {e}", path.display())))?;
+        let line = text.strip_suffix('\n').unwrap_or(&text);
+        Ok(line.strip_suffix('\r').unwrap_or(line).to_owned())
+    }
+}
+
+/// Returns the password in a variable. People also write its name in capitals.
+fn password_in(variable: &str, env: impl Fn(&str) -> Option<String>) -> Option<String> {
+    env(variable).or_else(|| env(&variable.to_ascii_uppercase()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn output(settings: &str) -> Result<Output, String> {
+        Output::new(&toml::from_str(settings).unwrap()).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn a_destination_is_one_word() {
+        let Output { kind, dest_db, .. } =
+            output("into = 'mysql://me@db:4000'\ndest-db = { host = 'other', password-file = 'f' }").unwrap();
+        assert_eq!((kind, dest_db.host.as_str(), dest_db.port), (Kind::MySql, "db", 4000));
+        assert_eq!((dest_db.user.as_str(), dest_db.password_file), ("me", "f".into()));
+        let ipv6 = output("into = 'mysql://[::1]'").unwrap().dest_db;
+        assert_eq!((ipv6.host.as_str(), ipv6.port), ("::1", 3306));
+        for (url, path) in
+            [("sqlite:a.db", "a.db"), ("sqlite://a.db", "a.db"), ("sqlite:///tmp/a.db", "/tmp/a.db")]
+        {
+            let sqlite = output(&format!("into = '{url}'")).unwrap();
+            assert_eq!((sqlite.kind, sqlite.path), (Kind::Sqlite, path.into()));
+        }
+
+        let password = output("into = 'mysql://me:secret@db'").unwrap_err();
+        assert!(password.contains("Reparo_DEST_DB_PASSWORD") && !password.contains("secret"), "{password}");
+        assert!(output("into = 'mysql://db/shop'").unwrap_err().contains("-rename"));
+        assert!(output("into = 'shop'").unwrap_err().contains("sqlite:FILE"));
+    }
+}

@@ -1,0 +1,175 @@
+//! What all commands take from the flags: the source, the range, the tables, the output and the limits.
+
+use std::path::PathBuf;
+
+use binlog_range::{Bounds, BoundsSettings, FileDecoding, RangeSettings, Renames, RequiredNames, Source};
+use binlog_recovery::{BackupToLoad, Error, MemoryLimits};
+use binlog_types::{ByteSize, Ts, with_date};
+use jiff::tz::TimeZone;
+
+use super::origin::Origin;
+use super::output::{Kind, Output};
+use super::{has_path, has_text, invalid, refuse_both, time_zone};
+use crate::flags::Flags;
+
+/// The flags of one run. Here it no longer matters whether the user wrote a flag's present name or its older one.
+#[derive(Debug)]
+pub(super) struct Request {
+    pub(super) flags: Flags,
+    origin: Origin,
+    pub(super) bounds: BoundsSettings,
+    pub(super) output: Output,
+}
+
+impl Request {
+    /// `now` gives the date to times that have none.
+    pub(super) fn new(mut flags: Flags, now: Ts) -> Result<Self, Error> {
+        flags.unquote_names();
+        Ok(Request {
+            origin: Origin::new(&flags)?,
+            bounds: bounds(&flags, now)?,
+            output: Output::new(&flags)?,
+            flags,
+        })
+    }
+
+    /// Returns the range to read.
+    pub(super) fn range(&self) -> Result<RangeSettings, Error> {
+        self.range_of(self.origin.source(|| self.file_decoding())?)
+    }
+
+    /// Like [`Request::range`], but a missing source becomes an empty list of stores.
+    pub(super) fn range_with_optional_source(&self) -> Result<RangeSettings, Error> {
+        if self.origin.is_empty() { self.range_of(Source::stores(Vec::new())) } else { self.range() }
+    }
+
+    /// Like [`Request::range`], for a `command` that needs the keys of tables.
+    pub(super) fn range_with_keys(&self, command: &str) -> Result<RangeSettings, Error> {
+        let range = self.range()?;
+        if range.source.is_files() {
+            return invalid(format!(
+                "{command} reads only from pumps: the binlog files of a drainer do not contain the keys of tables"
+            ));
+        }
+        Ok(range)
+    }
+
+    fn range_of(&self, source: Source) -> Result<RangeSettings, Error> {
+        let flags = &self.flags;
+        // The original prints every table in the binlog files, also those of the system.
+        let system_tables = source.is_files() && self.output.kind == Kind::Text;
+        Ok(RangeSettings {
+            source,
+            cluster: self.origin.cluster.clone(),
+            bounds: Bounds::resolve(&self.bounds, &time_zone(&flags.time_zone)?)?,
+            tables: flags.table_filter(system_tables)?,
+            required_names: RequiredNames { databases: flags.db.clone(), tables: flags.table.clone() },
+            renames: Renames::parse(&flags.rename)?,
+            allow_gaps: flags.allow_gaps,
+            unknown_ddl: flags
+                .unknown_ddl
+                .parse()
+                .map_err(|error| Error::Config(format!("-unknown-ddl: {error}")))?,
+            spool_dir: self.temp_dir(),
+        })
+    }
+
+    fn file_decoding(&self) -> Result<FileDecoding, Error> {
+        let time_zone = match self.flags.archive_timezone.as_str() {
+            // The original prints TIMESTAMPs as the files have them. Other outputs get them in the form that pumps send.
+            _ if self.output.kind == Kind::Text => None,
+            "" => Some(TimeZone::system()),
+            name => Some(TimeZone::get(name).map_err(|error| {
+                Error::Config(format!("-archive-timezone: {error}; give a name such as UTC or Asia/Shanghai"))
+            })?),
+        };
+        // SQLite cannot run the texts of the DDLs.
+        Ok(FileDecoding { time_zone, derives_definitions: self.output.kind == Kind::Sqlite })
+    }
+
+    fn temp_dir(&self) -> PathBuf {
+        if has_path(&self.flags.temp_dir) { self.flags.temp_dir.clone() } else { std::env::temp_dir() }
+    }
+
+    pub(super) fn memory(&self) -> Result<MemoryLimits, Error> {
+        let max_bytes = bytes("memory", &self.flags.memory)?;
+        Ok(MemoryLimits { max_bytes, temp_dir: self.temp_dir() })
+    }
+
+    /// Returns the full backup to load before the binlogs.
+    pub(super) fn backup_to_load(&self, is_loaded: bool) -> Option<BackupToLoad> {
+        let (path, time_zone) = (self.flags.full_backup.clone(), self.flags.backup_time_zone.clone());
+        has_path(&path).then_some(BackupToLoad { path, is_loaded, time_zone })
+    }
+
+    /// Returns the number of connections, and the rows of one statement.
+    pub(super) fn workers_and_batch_rows(&self) -> Result<(usize, usize), Error> {
+        match (positive(self.flags.worker_count), positive(self.flags.txn_batch)) {
+            (Some(workers), Some(batch_rows)) => Ok((workers, batch_rows)),
+            _ => invalid("-txn-batch and -c must be at least 1"),
+        }
+    }
+}
+
+pub(super) fn positive(number: i64) -> Option<usize> {
+    usize::try_from(number).ok().filter(|number| *number > 0)
+}
+
+/// Parses the size that `flag` has.
+pub(super) fn bytes(flag: &str, text: &str) -> Result<usize, Error> {
+    let size: ByteSize = text.parse().map_err(|error| Error::Config(format!("-{flag}: {error}")))?;
+    Ok(usize::try_from(size.0).unwrap_or(usize::MAX))
+}
+
+fn bounds(flags: &Flags, now: Ts) -> Result<BoundsSettings, Error> {
+    let zone = time_zone(&flags.time_zone)?;
+    let moment = |name: &str, text: &str, older_text: &str, older_tso: i64| {
+        let older = [format!("{name}-datetime"), format!("{name}-tso")];
+        refuse_both(
+            (name, has_text(text)),
+            &[(&older[0], has_text(older_text)), (&older[1], older_tso != 0)],
+        )?;
+        Ok::<_, Error>(with_date(if has_text(text) { text } else { older_text }, &zone, now))
+    };
+    // The commands that have `-txn` report a wrong value.
+    let transactions = flags.transactions().unwrap_or_default();
+    Ok(BoundsSettings {
+        start_datetime: moment("start", &flags.start, &flags.start_datetime, flags.start_tso)?,
+        start_tso: flags.start_tso,
+        after_tso: flags.after_tso,
+        full_backup: flags.full_backup.clone(),
+        txn: transactions.iter().map(|id| id.earliest_commit()).min().unwrap_or(0).cast_signed(),
+        stop_datetime: moment("stop", &flags.stop, &flags.stop_datetime, flags.stop_tso)?,
+        stop_tso: flags.stop_tso,
+        before: with_date(&flags.before, &zone, now),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn request(settings: &str) -> Result<Request, String> {
+        Request::new(toml::from_str(settings).unwrap(), Ts::compose(1_546_355_220_000, 0))
+            .map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn an_older_flag_for_the_same_is_refused() {
+        for settings in [
+            "from = ['pd://a:1']\npd-urls = ['http://a:1']",
+            "start = '1'\nstart-tso = 5",
+            "stop = '1'\nstop-datetime = '2'",
+            "into = 'sqlite:a'\nformat = 'json'",
+            "format = 'json'\ndest-type = 'sql'",
+            "out = 'a'\ndest-path = 'b'",
+        ] {
+            let error = request(settings).unwrap_err();
+            assert!(error.contains("give one of them"), "{error}");
+        }
+        assert_eq!(request("before = '12:30'\ntime-zone = 'UTC'").unwrap().bounds.before, "2019-01-01 12:30");
+        let Request { bounds, output, .. } =
+            request("start = '1'\nstart-tso = 0\nformat = 'text'\nout = 'a'").unwrap();
+        assert_eq!((bounds.start_datetime.as_str(), output.kind, output.path), ("1", Kind::Text, "a".into()));
+    }
+}

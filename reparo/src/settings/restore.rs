@@ -1,0 +1,81 @@
+//! The settings of a restore.
+
+use std::collections::BTreeSet;
+
+use binlog_formats::backup::DumpForm;
+use binlog_recovery::{DestinationSettings, Error, RestoreSettings};
+
+use super::invalid;
+use super::output::Env;
+use super::request::{Request, bytes};
+use crate::flags::{AUTO, Flags};
+
+pub(super) fn settings(request: &Request, env: Env) -> Result<RestoreSettings, Error> {
+    let Request { flags, bounds, output, .. } = request;
+    let start_flags = [
+        flags.continue_last,
+        // A backup that has no TSO takes it from -after-tso.
+        bounds.after_tso != 0 || !bounds.full_backup.as_os_str().is_empty(),
+        bounds.start_tso != 0 || !bounds.start_datetime.trim().is_empty(),
+    ];
+    if start_flags.into_iter().filter(|given| *given).count() > 1 {
+        return invalid(
+            "-continue, -full-backup, -after-tso and -start (or -start-tso, -start-datetime) all set where the restore starts: give one of them",
+        );
+    }
+    if flags.continue_last && flags.restart {
+        return invalid(
+            "-continue starts where the last restore ended, -restart starts anew: give one of them",
+        );
+    }
+    let destination = output.destination(env)?;
+    let is_text = matches!(destination, DestinationSettings::Text { .. });
+    if flags.restart && is_text {
+        return invalid("-restart needs a database as destination: text always starts anew");
+    }
+    if flags.continue_last && is_text {
+        return Err(Error::ContinueNeedsDatabase);
+    }
+    let (workers, batch_rows) = request.workers_and_batch_rows()?;
+    Ok(RestoreSettings {
+        range: request.range()?,
+        destination,
+        has_stop: bounds.has_stop(),
+        continue_last: flags.continue_last,
+        restart: flags.restart,
+        until_next_ddl: flags.until_next_ddl,
+        overwrite_live: flags.overwrite_live,
+        backup: None,
+        loaded_tables: BTreeSet::new(),
+        is_newly_loaded: false,
+        old_collations: flags.old_collations,
+        replay: flags.replay,
+        memory: request.memory()?,
+        workers,
+        batch_rows,
+        tables_text: flags.describe_tables(),
+    })
+}
+
+/// The settings of a restore that only the program has. The library's settings cannot gain fields.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RunOptions {
+    /// Tables in doubt do not make the restore fail.
+    pub(crate) allow_doubts: bool,
+    pub(crate) dump_form: DumpForm,
+}
+
+impl RunOptions {
+    pub(super) fn new(flags: &Flags) -> Result<Self, Error> {
+        let has_escapes = match flags.backup_escapes.to_ascii_lowercase().as_str() {
+            AUTO => None,
+            "true" => Some(true),
+            "false" => Some(false),
+            other => return invalid(format!("-backup-escapes {other}: use true, false or auto")),
+        };
+        let null = (flags.backup_null != AUTO).then(|| flags.backup_null.clone().into_bytes());
+        let max_row_bytes = bytes("backup-max-row", &flags.backup_max_row)?;
+        let dump_form = DumpForm { has_escapes, null, max_row_bytes };
+        Ok(RunOptions { allow_doubts: flags.allow_doubts, dump_form })
+    }
+}

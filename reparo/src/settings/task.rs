@@ -1,0 +1,191 @@
+//! A command with all its settings.
+
+use std::ffi::OsString;
+
+use binlog_cli::EarlyExit;
+use binlog_recovery::{
+    ActionsSettings, ActivitySettings, BackupSettings, ChangeFormat, DestinationSettings, DiffSettings,
+    DrillSettings, Error, Format, LookSettings, ProveSettings, RestoreSettings, TableCopySettings,
+    UndoSettings,
+};
+use binlog_types::Ts;
+use toml::Value;
+
+use super::log::LogSettings;
+use super::output::Env;
+use super::request::Request;
+use super::restore::{self, RunOptions};
+use super::window::WindowSettings;
+use super::{backup, drill, has_text, invalid, read, reports, table_copy, undo};
+use crate::command::Command;
+use crate::flags::Flags;
+use crate::report_output::is_json;
+
+/// A command with all its settings.
+#[derive(Debug)]
+pub enum Task {
+    /// Restore a range.
+    Restore(RestoreSettings),
+    /// Show what a restore would do.
+    Plan(RestoreSettings),
+    /// Copy tables from a running database, as of a given moment.
+    CopyTables(Box<TableCopySettings>),
+    /// Copy a running database into files.
+    Backup(Box<BackupSettings>),
+    /// Undo changes.
+    Undo(Box<UndoSettings>),
+    /// Show the changes of rows.
+    Look(LookSettings),
+    /// Show what changed when.
+    Activity(ActivitySettings),
+    /// Show how rows differ between two moments.
+    Diff(DiffSettings),
+    /// Compare a destination with the binlogs.
+    Check(ProveSettings),
+    /// Show who changed a database with reparo.
+    Actions(ActionsSettings),
+    /// Show what can be restored.
+    Window(WindowSettings),
+    /// Rehearse a restore.
+    Drill(Box<DrillSettings>),
+}
+
+impl Task {
+    /// Loads the settings of `command` from the arguments, the environment, the configuration file and the defaults.
+    /// `now` supplies the date for times given without one.
+    ///
+    /// # Errors
+    /// The text to print before exiting: the help, or an error in the settings.
+    pub fn load(
+        command: Command,
+        args: impl IntoIterator<Item = OsString>,
+        env: impl Fn(&str) -> Option<String>,
+        now: Ts,
+    ) -> Result<(Self, LogSettings), EarlyExit> {
+        Self::load_with_options(command, args, env, now).map(|(task, log, _)| (task, log))
+    }
+
+    pub(crate) fn load_with_options(
+        command: Command,
+        args: impl IntoIterator<Item = OsString>,
+        env: impl Fn(&str) -> Option<String>,
+        now: Ts,
+    ) -> Result<(Self, LogSettings, RunOptions), EarlyExit> {
+        let mut settings = None;
+        let check = |values: &Value| {
+            let task = Self::from_values(command, values, &env, now).and_then(|(task, options)| {
+                let log: LogSettings = read(values)?;
+                let has_masks = !log.masks()?.is_empty();
+                if has_masks && matches!(&task, Task::Backup(settings) if !settings.dry_run) {
+                    return invalid(
+                        "-mask cannot hide columns in a backup, because a restore needs all values. Add -mask= to write them",
+                    );
+                }
+                if has_masks && task.writes_sql() {
+                    return invalid(
+                        "-mask cannot hide columns in SQL: the statements would write hidden values into a database. Add -mask= to write all values, \
+                         use -format text, json or csv, or change the database directly (-into)",
+                    );
+                }
+                Ok((task, log, options))
+            });
+            settings = Some(task.map_err(|error| error.to_string())?);
+            Ok(())
+        };
+        command.program().load_checked(args, &env, check)?;
+        Ok(settings.expect("`load_checked` has called `check`"))
+    }
+
+    fn from_values(command: Command, values: &Value, env: Env, now: Ts) -> Result<(Self, RunOptions), Error> {
+        if command == Command::Window {
+            return Ok((Task::Window(WindowSettings::from_values(values, now)?), RunOptions::default()));
+        }
+        let flags: Flags = read(values)?;
+        let options = RunOptions::new(&flags)?;
+        Ok((Self::from_flags(command, flags, env, now)?, options))
+    }
+
+    /// Like [`Task::load`], for a program that has the flags as values. `window` gets no backups in this way.
+    #[doc(hidden)]
+    pub fn from_flags(command: Command, mut flags: Flags, env: Env, now: Ts) -> Result<Self, Error> {
+        // A shared configuration file may set these for other commands.
+        for (flag, _) in command.program().refused_flags() {
+            match flag {
+                "into" => flags.into.clear(),
+                "format" => flags.format.clear(),
+                "out" => flags.out.clear(),
+                _ => {}
+            }
+        }
+        let mut is_json_report = false;
+        if matches!(command, Command::Activity | Command::Check | Command::Actions | Command::Window) {
+            // Here `-out` and `-format` are about the report, and `LogSettings` has them.
+            flags.out.clear();
+            is_json_report = is_json(&std::mem::take(&mut flags.format))?;
+        }
+
+        let request = &Request::new(flags, now)?;
+        Ok(match command {
+            Command::Restore | Command::RestoreWithBackup | Command::Plan => {
+                Self::restore(command, request, env)?
+            }
+            // The key may come from the configuration file. To ignore it would read another range, in silence.
+            _ if request.flags.continue_last => return Err(Error::RestoreOnlyFlag("-continue")),
+            Command::Backup => Task::Backup(Box::new(backup::settings(request, env)?)),
+            Command::Undo => Task::Undo(Box::new(undo::settings(request, env)?)),
+            Command::Look => Task::Look(reports::look(request, env)?),
+            Command::Activity => Task::Activity(reports::activity(request)?),
+            Command::Diff => Task::Diff(reports::diff(request, env)?),
+            Command::Check => Task::Check(reports::check(request, env)?),
+            Command::Actions => Task::Actions(reports::actions(request, env)?),
+            Command::Drill => Task::Drill(Box::new(drill::settings(request, env, now)?)),
+            Command::Window => Task::Window(WindowSettings {
+                range: request.range()?,
+                backups: Vec::new(),
+                is_json: is_json_report,
+            }),
+        })
+    }
+
+    fn restore(command: Command, request: &Request, env: Env) -> Result<Self, Error> {
+        let dry_run = request.flags.dry_run || command == Command::Plan;
+        if has_text(&request.flags.live) {
+            let settings = table_copy::settings(request, env)?;
+            return Ok(Task::CopyTables(Box::new(TableCopySettings { dry_run, ..settings })));
+        }
+        let mut settings = restore::settings(request, env)?;
+        // Without a command, reparo loads no backup, and only a database needs a stop.
+        if command == Command::RestoreWithBackup {
+            settings.backup = request.backup_to_load(request.flags.loaded);
+            if !dry_run {
+                settings.check_stop()?;
+            }
+        }
+        Ok(if dry_run { Task::Plan(settings) } else { Task::Restore(settings) })
+    }
+
+    /// Whether the task outputs SQL statements that modify rows.
+    fn writes_sql(&self) -> bool {
+        match self {
+            Task::Restore(RestoreSettings { destination, .. }) => {
+                matches!(destination, DestinationSettings::Text { format: Format::Sql(_), .. })
+            }
+            Task::Undo(settings) => settings.database.is_none() && !settings.dry_run,
+            Task::Backup(settings) => !settings.dry_run,
+            Task::Look(LookSettings { format, .. }) | Task::Diff(DiffSettings { format, .. }) => {
+                matches!(format, ChangeFormat::Text(Format::Sql(_)))
+            }
+            Task::Plan(_)
+            | Task::CopyTables(_)
+            | Task::Activity(_)
+            | Task::Check(_)
+            | Task::Actions(_)
+            | Task::Window(_)
+            | Task::Drill(_) => false,
+        }
+    }
+}
+
+#[cfg(test)]
+#[path = "task_tests.rs"]
+mod tests;
