@@ -13,7 +13,7 @@
 //! Clients retry a call if a leader changes, a region moves or an endpoint is down. After a timeout, the call fails
 //! with an [`Error`] that names the endpoint.
 
-mod backoff;
+mod attempts;
 mod embedded;
 mod endpoint;
 mod error;

@@ -22,7 +22,7 @@ use tracing::debug;
 pub use self::locks::SecondaryLocks;
 pub use self::outcome::{CheckTxnStatus, ROLLBACK_AFTER, TxnStatus, expiry_time};
 use self::regions::{Connection, RegionInfo, Regions};
-use crate::backoff::Backoff;
+use crate::attempts::Attempts;
 use crate::error::hex;
 use crate::{Error, PdClient};
 
@@ -62,7 +62,7 @@ impl TikvClient {
     /// When no store has answered in time, or the key was locked for too long.
     pub async fn get(&self, key: &[u8], read_ts: Ts) -> Result<Option<Bytes>, Error> {
         const CALL_NAME: &str = "KvGet";
-        let mut backoff = backoff_for_locks();
+        let mut attempts = attempts_for_locks();
         loop {
             let send = |mut store: Grpc<Channel>, region: &RegionInfo| {
                 let (context, version) = (Some(region.context()), read_ts.raw());
@@ -77,7 +77,7 @@ impl TikvClient {
                 None => {
                     return Ok((!answer.not_found && !answer.value.is_empty()).then_some(answer.value));
                 }
-                Some(error) => wait_for_lock(CALL_NAME, key, error, &mut backoff).await?,
+                Some(error) => wait_for_lock(CALL_NAME, key, error, &mut attempts).await?,
             }
         }
     }
@@ -96,7 +96,7 @@ impl TikvClient {
     ) -> Result<Vec<KeyValue>, Error> {
         let mut pairs_read: Vec<KeyValue> = Vec::new();
         let mut next_key = start.to_vec();
-        let mut backoff = backoff_for_locks();
+        let mut attempts = attempts_for_locks();
         while (pairs_read.len() as u64) < u64::from(limit) && (end.is_empty() || next_key.as_slice() < end) {
             let batch_limit = MAX_PAIRS_PER_REQUEST.min(limit - pairs_read.len() as u32);
             let (pairs, region_end) = self.scan_region(&next_key, end, batch_limit, read_ts).await?;
@@ -114,7 +114,7 @@ impl TikvClient {
             if let Some(error) = lock_error {
                 // Everything before the lock was read. Continue there when the lock is gone.
                 next_key = pairs_read.last().map_or(next_key, |last| next_possible_key(&last.key));
-                wait_for_lock("KvScan", &next_key, &error, &mut backoff).await?;
+                wait_for_lock("KvScan", &next_key, &error, &mut attempts).await?;
             } else if count as u64 >= u64::from(batch_limit) {
                 next_key = pairs_read.last().map_or(next_key, |last| next_possible_key(&last.key));
             } else if region_end.is_empty() {
@@ -185,15 +185,15 @@ impl TikvClient {
     where
         Fut: Future<Output = Result<Response<R>, Status>>,
     {
-        let mut backoff = Backoff::new(Duration::from_millis(10), Duration::from_secs(1), TOTAL_TIMEOUT);
+        let mut attempts = Attempts::new(Duration::from_millis(10), Duration::from_secs(1), TOTAL_TIMEOUT);
         loop {
             let (last_error, min_pause) = match self.attempt(call, key, &send, region_error).await? {
                 Attempt::Served(answer, region) => return Ok((answer, region)),
                 Attempt::Failed { why, min_pause } => (why, min_pause),
             };
             debug!(call, key = %hex(key), last_error, "trying the region again");
-            if !backoff.wait(min_pause).await {
-                let (key, waited) = (hex(key), backoff.elapsed());
+            if !attempts.wait(min_pause).await {
+                let (key, waited) = (hex(key), attempts.elapsed());
                 return Err(Error::RegionUnavailable { call, key, waited, last_error });
             }
         }
@@ -296,8 +296,8 @@ fn next_possible_key(key: &[u8]) -> Vec<u8> {
     [key, &[0]].concat()
 }
 
-fn backoff_for_locks() -> Backoff {
-    Backoff::new(Duration::from_millis(20), Duration::from_millis(500), LOCK_TIMEOUT)
+fn attempts_for_locks() -> Attempts {
+    Attempts::new(Duration::from_millis(20), Duration::from_millis(500), LOCK_TIMEOUT)
 }
 
 /// If `error` is a lock conflict, backs off before the next attempt. Fails on any other error, or on timeout.
@@ -305,17 +305,17 @@ async fn wait_for_lock(
     call: &'static str,
     key: &[u8],
     error: &KeyError,
-    backoff: &mut Backoff,
+    attempts: &mut Attempts,
 ) -> Result<(), Error> {
     match &error.locked {
-        Some(lock) if backoff.wait(Duration::ZERO).await => {
+        Some(lock) if attempts.wait(Duration::ZERO).await => {
             debug!(call, key = %hex(&lock.key), start_ts = lock.lock_version, "waiting for a lock");
             Ok(())
         }
         Some(lock) => Err(Error::KeyLocked {
             key: hex(if lock.key.is_empty() { key } else { &lock.key }),
             start_ts: StartTs::new(lock.lock_version),
-            waited: backoff.elapsed(),
+            waited: attempts.elapsed(),
         }),
         None => Err(Error::KeyRefused { call, key: hex(key), why: format!("{error:?}") }),
     }

@@ -17,7 +17,7 @@ use crate::{MySqlDestination, NotApplied, StatementKind, StatementObserver, lite
 
 /// Maximum number of attempts. With backoff they span over four minutes, enough for a server to restart.
 const MAX_ATTEMPTS: u32 = 60;
-const FIRST_PAUSE: Duration = Duration::from_millis(50);
+const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const MAX_PAUSE: Duration = Duration::from_secs(5);
 /// How often to ask the server whether it still runs a long statement. A read timeout replaces this interval.
 const DEFAULT_CHECK_INTERVAL: Duration = Duration::from_secs(60);
@@ -85,11 +85,11 @@ impl Connection {
 
     /// Makes this the connection of the only sink that may write. See [`Writer`].
     pub async fn take_over(&mut self, table: &str, cluster: u64) -> sqlx::Result<Arc<Writer>> {
-        let mut backoff = Backoff::default();
+        let mut retries = Retries::default();
         loop {
             let result = async { Writer::take_over(self.session().await?, table, cluster).await }.await;
             match self.drop_if_lost(result) {
-                Err(error) if backoff.wait_for_retry(&error).await => {}
+                Err(error) if retries.wait(&error).await => {}
                 result => return Ok(Arc::clone(self.writer.insert(Arc::new(result?)))),
             }
         }
@@ -128,7 +128,7 @@ impl Connection {
 
     /// Writes rows in their own transaction. Retries while the server is busy or down, so it may take effect twice.
     pub async fn execute_rows(&mut self, sql: &Arc<String>) -> sqlx::Result<u64> {
-        let mut backoff = Backoff::default();
+        let mut retries = Retries::default();
         loop {
             let result = if self.update_mark_statement.is_some() {
                 let result = self.execute_with_mark(sql).await;
@@ -140,7 +140,7 @@ impl Connection {
                 self.execute_in_transaction(sql).await
             };
             match result {
-                Err(error) if backoff.wait_for_retry(&error).await => {}
+                Err(error) if retries.wait(&error).await => {}
                 result => return result,
             }
         }
@@ -275,10 +275,10 @@ impl Connection {
     /// Runs a statement. Repeats it while the server is busy or unavailable, so it may take effect twice.
     pub async fn execute(&mut self, sql: &str) -> sqlx::Result<u64> {
         let sql = Arc::new(sql.to_owned());
-        let mut backoff = Backoff::default();
+        let mut retries = Retries::default();
         loop {
             match self.execute_with_timeout(&sql).await {
-                Err(error) if backoff.wait_for_retry(&error).await => {}
+                Err(error) if retries.wait(&error).await => {}
                 result => return result,
             }
         }
@@ -299,10 +299,10 @@ impl Connection {
 
     /// Runs a query. Repeats it while the server is busy or unavailable.
     pub async fn fetch(&mut self, sql: &str) -> sqlx::Result<Vec<MySqlRow>> {
-        let mut backoff = Backoff::default();
+        let mut retries = Retries::default();
         loop {
             match self.fetch_once(sql).await {
-                Err(error) if backoff.wait_for_retry(&error).await => {}
+                Err(error) if retries.wait(&error).await => {}
                 result => return result,
             }
         }
@@ -387,24 +387,30 @@ impl Connection {
     }
 }
 
-/// Retry policy with exponential backoff.
-#[derive(Debug, Default)]
-pub struct Backoff {
+/// Decides whether a statement that has failed gets another attempt.
+#[derive(Debug)]
+pub struct Retries {
     attempts: u32,
+    backoff: binlog_types::Backoff,
 }
 
-impl Backoff {
+impl Default for Retries {
+    fn default() -> Self {
+        Retries { attempts: 0, backoff: binlog_types::Backoff::new(FIRST_PAUSE, MAX_PAUSE) }
+    }
+}
+
+impl Retries {
     /// Waits before the next attempt. Returns false if the error is permanent or the attempts are exhausted.
-    pub async fn wait_for_retry(&mut self, error: &sqlx::Error) -> bool {
+    pub async fn wait(&mut self, error: &sqlx::Error) -> bool {
         self.attempts += 1;
         if classify(error) == ErrorClass::Permanent || self.attempts >= MAX_ATTEMPTS {
             return false;
         }
-        let pause = FIRST_PAUSE.saturating_mul(1 << self.attempts.min(10)).min(MAX_PAUSE);
         if self.attempts > 3 {
             tracing::warn!(attempt = self.attempts, %error, "the destination is unavailable; trying again");
         }
-        tokio::time::sleep(pause).await;
+        tokio::time::sleep(self.backoff.next_pause()).await;
         true
     }
 }

@@ -8,7 +8,7 @@ use sqlx::mysql::MySqlRow;
 use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection, SqliteRow};
 use sqlx::{AssertSqlSafe, ConnectOptions, Connection as _, Row as _};
 
-use crate::connection::{Backoff, Connection, TimeLimit};
+use crate::connection::{Connection, Retries, TimeLimit};
 use crate::error::Error;
 use crate::error_class::{
     ALREADY_DONE, ErrorClass, MISSING_OBJECT, MULTIPLE_PRIMARY_KEYS, classify, server_code,
@@ -85,10 +85,10 @@ impl Session {
 
     /// Like [`Session::open`], but waits while the server is unavailable.
     pub async fn open_with_retry(destination: &Destination) -> Result<Self, Error> {
-        let mut backoff = Backoff::default();
+        let mut retries = Retries::default();
         loop {
             match Session::open(destination).await {
-                Err(Error::Connect { source, .. }) if backoff.wait_for_retry(&source).await => {}
+                Err(Error::Connect { source, .. }) if retries.wait(&source).await => {}
                 opened => return opened,
             }
         }
@@ -197,7 +197,7 @@ impl Session {
         sql: &str,
         mut unsure: bool,
     ) -> Result<StatementOutcome, Error> {
-        let mut backoff = Backoff::default();
+        let mut retries = Retries::default();
         loop {
             let result = match &mut self.backend {
                 Backend::Sqlite(_) => return self.execute(sql).await.map(|_| StatementOutcome::Done),
@@ -228,7 +228,7 @@ impl Session {
                 return Ok(StatementOutcome::Unsupported(error.to_string()));
             }
             unsure |= classify(&error) == ErrorClass::ConnectionLost;
-            if !backoff.wait_for_retry(&error).await {
+            if !retries.wait(&error).await {
                 return Err(Error::in_statement(sql)(error));
             }
         }

@@ -4,6 +4,7 @@
 //! The glossary in CONTRIBUTING.md explains the terms.
 
 mod action;
+mod backoff;
 mod bytesize;
 mod clock;
 mod doubt;
@@ -18,6 +19,8 @@ mod ts;
 mod zone;
 
 pub use action::{ActionEntry, ActionResult};
+#[doc(hidden)]
+pub use backoff::Backoff;
 pub use bytesize::{ByteSize, ParseByteSizeError};
 pub use clock::{Clock, ClockHandle, ManualClock, SystemClock};
 pub use doubt::{Doubt, DoubtCause};

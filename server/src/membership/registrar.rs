@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use backon::{ExponentialBuilder, Retryable as _};
 use binlog_cluster::{NameLease, NodeKind, NodeState, NodeStatus, grpc_client_tls};
 use binlog_proto::binlog::NotifyReq;
 use binlog_proto::binlog::cistern_client::CisternClient;
@@ -18,7 +19,7 @@ use crate::takeover;
 
 /// The timeout for notifying one drainer, including retries.
 const NOTIFY_TIMEOUT: Duration = Duration::from_secs(10);
-const MAX_NOTIFY_ATTEMPTS: u32 = 3;
+const MAX_NOTIFY_ATTEMPTS: usize = 3;
 /// Drainers read the registry at least this often. After this time, even a drainer that missed the notification has
 /// discovered this pump, or waits for the registry.
 const DRAINERS_POLL_INTERVAL: Duration = Duration::from_secs(12);
@@ -186,17 +187,8 @@ async fn notify_drainers(context: &SharedContext) -> bool {
 }
 
 async fn notify(security: &TlsConfig, host: &str) -> Result<(), String> {
-    let mut delay = Duration::from_secs(1);
-    let mut attempts = 1;
-    loop {
-        match notify_once(security, host).await {
-            Ok(()) => return Ok(()),
-            Err(error) if attempts >= MAX_NOTIFY_ATTEMPTS => return Err(error),
-            Err(_) => sleep(delay).await,
-        }
-        attempts += 1;
-        delay *= 2;
-    }
+    let policy = ExponentialBuilder::new().with_max_times(MAX_NOTIFY_ATTEMPTS - 1);
+    (|| notify_once(security, host)).retry(policy).sleep(sleep).await
 }
 
 async fn notify_once(security: &TlsConfig, host: &str) -> Result<(), String> {

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use binlog_types::Backoff;
+
 const FIRST: Duration = Duration::from_millis(50);
 const MAX: Duration = Duration::from_secs(2);
 
@@ -10,7 +12,8 @@ const MAX: Duration = Duration::from_secs(2);
 /// The pause is shorter by up to a half, depending on `region`. So regions that failed together do not all
 /// return at the same moment.
 pub(super) fn pause(failures: u32, region: u64) -> Duration {
-    let full = FIRST.saturating_mul(1 << failures.saturating_sub(1).min(10)).min(MAX);
+    let mut backoff = Backoff::new(FIRST, MAX);
+    let full = (0..failures.min(10)).fold(FIRST, |_, _| backoff.next_pause());
     // The upper bits of this product are spread evenly, also for regions with successive ids.
     let random = region.wrapping_add(u64::from(failures)).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
     full - full.mul_f64(0.5 * random as f64 / f64::from(u32::MAX))

@@ -10,7 +10,7 @@ use tonic::Status;
 use tonic::transport::Channel;
 
 use super::batch::{TimestampBlock, TimestampSource};
-use crate::backoff::Backoff;
+use crate::attempts::Attempts;
 use crate::endpoint::{channel, normalize_url};
 use crate::{EmbeddedCluster, Error};
 
@@ -68,16 +68,17 @@ impl EmbeddedSource {
 
 impl TimestampSource for EmbeddedSource {
     async fn fetch(&mut self, count: u32) -> Result<TimestampBlock, Error> {
-        let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(500), FETCH_TIMEOUT);
+        let mut attempts =
+            Attempts::new(Duration::from_millis(20), Duration::from_millis(500), FETCH_TIMEOUT);
         loop {
             let mut error = match self.fetch_once(count).await {
                 Ok(block) => return Ok(block),
                 Err(error) => error,
             };
             self.connection = None;
-            if !error.is_retryable() || !backoff.wait(Duration::ZERO).await {
+            if !error.is_retryable() || !attempts.wait(Duration::ZERO).await {
                 if let Error::CallFailed { waited, .. } = &mut error {
-                    *waited = backoff.elapsed();
+                    *waited = attempts.elapsed();
                 }
                 return Err(error);
             }

@@ -15,7 +15,7 @@ use tonic::{Code, Response, Status};
 use tracing::{debug, info};
 
 use crate::Error;
-use crate::backoff::Backoff;
+use crate::attempts::Attempts;
 use crate::endpoint::{channel, normalize_url, normalize_urls};
 use crate::tls::Tls;
 
@@ -27,8 +27,8 @@ pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 const TOTAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The pauses between attempts.
-pub(super) fn backoff() -> Backoff {
-    Backoff::new(Duration::from_millis(50), Duration::from_secs(1), TOTAL_TIMEOUT)
+pub(super) fn attempts() -> Attempts {
+    Attempts::new(Duration::from_millis(50), Duration::from_secs(1), TOTAL_TIMEOUT)
 }
 
 /// PD's leader, with a connection to it.
@@ -67,7 +67,7 @@ impl LeaderClient {
     pub(super) async fn connect(urls: &[String], tls: &TlsConfig) -> Result<Self, Error> {
         let tls = Tls::load(tls)?;
         let mut members = normalize_urls(urls, tls.is_some())?;
-        let mut backoff = backoff();
+        let mut attempts = attempts();
         loop {
             match find_leader(&mut members, tls.as_deref(), None).await {
                 Ok((cluster_id, leader)) => {
@@ -76,7 +76,7 @@ impl LeaderClient {
                     let (members, leader) = (Mutex::new(members), tokio::sync::Mutex::new(leader));
                     return Ok(LeaderClient { cluster_id, tls, members, leader });
                 }
-                Err(error) if !backoff.wait(Duration::ZERO).await => return Err(error),
+                Err(error) if !attempts.wait(Duration::ZERO).await => return Err(error),
                 Err(error) => debug!(%error, "looking for PD's leader"),
             }
         }
@@ -134,7 +134,7 @@ impl LeaderClient {
     where
         Fut: Future<Output = Result<Response<R>, Status>>,
     {
-        let mut backoff = backoff();
+        let mut attempts = attempts();
         loop {
             let error = match self.leader().await {
                 Err(error) => error,
@@ -148,7 +148,7 @@ impl LeaderClient {
                         },
                         Err(status) => {
                             let is_fatal = status.code() == Code::Unimplemented;
-                            let error = call_error(call, &leader.url, backoff.elapsed(), status);
+                            let error = call_error(call, &leader.url, attempts.elapsed(), status);
                             if is_fatal {
                                 return Err(error);
                             }
@@ -159,7 +159,7 @@ impl LeaderClient {
                     error
                 }
             };
-            if !error.is_retryable() || !backoff.wait(Duration::ZERO).await {
+            if !error.is_retryable() || !attempts.wait(Duration::ZERO).await {
                 return Err(error);
             }
             debug!(%error, "calling PD again");

@@ -12,7 +12,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 use tracing::debug;
 
-use super::leader_client::{CALL_TIMEOUT, LeaderClient, backoff, call_error, no_answer};
+use super::leader_client::{CALL_TIMEOUT, LeaderClient, attempts, call_error, no_answer};
 use crate::Error;
 use crate::oracle::batch::{TimestampBlock, TimestampSource};
 
@@ -100,15 +100,15 @@ impl PdSource {
 
 impl TimestampSource for PdSource {
     async fn fetch(&mut self, count: u32) -> Result<TimestampBlock, Error> {
-        let mut backoff = backoff();
+        let mut attempts = attempts();
         loop {
             let mut error = match self.fetch_once(count).await {
                 Ok(block) => return Ok(block),
                 Err(error) => error,
             };
-            if !error.is_retryable() || !backoff.wait(Duration::ZERO).await {
+            if !error.is_retryable() || !attempts.wait(Duration::ZERO).await {
                 if let Error::CallFailed { waited, .. } = &mut error {
-                    *waited = backoff.elapsed();
+                    *waited = attempts.elapsed();
                 }
                 return Err(error);
             }

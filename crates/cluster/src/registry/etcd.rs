@@ -19,7 +19,7 @@ use tokio::time::{Instant, timeout};
 use tonic::Code;
 
 use super::{LeaseHolder, Listing, name_lease};
-use crate::backoff::Backoff;
+use crate::attempts::Attempts;
 use crate::endpoint::{CONNECT_TIMEOUT, normalize_url, normalize_urls};
 use crate::error::status_text;
 use crate::tls::Tls;
@@ -297,7 +297,8 @@ impl Etcd {
         F: Fn(Client) -> Fut,
         Fut: Future<Output = Result<T, etcd_client::Error>>,
     {
-        let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1), OPERATION_TIMEOUT);
+        let mut attempts =
+            Attempts::new(Duration::from_millis(50), Duration::from_secs(1), OPERATION_TIMEOUT);
         let mut failures = 0;
         loop {
             let (endpoint, endpoint_count) = self.current_endpoint();
@@ -317,8 +318,8 @@ impl Etcd {
             self.switch_endpoint(&endpoint);
             failures += 1;
             let tried_all = failures % endpoint_count == 0;
-            if is_fatal || (tried_all && !backoff.wait(Duration::ZERO).await) {
-                let (endpoint, waited) = (endpoint.url.clone(), backoff.elapsed());
+            if is_fatal || (tried_all && !attempts.wait(Duration::ZERO).await) {
+                let (endpoint, waited) = (endpoint.url.clone(), attempts.elapsed());
                 return Err(Error::EtcdFailed { operation, endpoint, waited, why });
             }
         }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use binlog_types::{ClockHandle, JobId};
+use binlog_types::{Backoff, ClockHandle, JobId};
 use parking_lot::Mutex;
 
 /// How long to keep looking for a job after its last request. A job can appear late, because TiDB moves it into the
@@ -27,7 +27,7 @@ pub struct JobRequests {
 #[derive(Debug)]
 struct Request {
     next_attempt: Duration,
-    pause: Duration,
+    backoff: Backoff,
     expires_at: Duration,
 }
 
@@ -48,7 +48,10 @@ impl JobRequests {
             requests.remove(&oldest);
         }
         let expires_at = now + REQUEST_LIFETIME;
-        requests.insert(job, Request { next_attempt: now, pause: FIRST_PAUSE, expires_at });
+        requests.insert(
+            job,
+            Request { next_attempt: now, backoff: Backoff::new(FIRST_PAUSE, REQUEST_LIFETIME), expires_at },
+        );
     }
 
     /// Returns the jobs to look for now, and schedules their next attempts.
@@ -58,8 +61,7 @@ impl JobRequests {
         requests.retain(|_, request| request.expires_at > now);
         let due = requests.iter_mut().filter(|(_, request)| request.next_attempt <= now);
         due.map(|(job, request)| {
-            request.next_attempt = now + request.pause;
-            request.pause *= 2;
+            request.next_attempt = now + request.backoff.next_pause();
             *job
         })
         .collect()

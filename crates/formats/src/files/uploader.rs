@@ -9,6 +9,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use binlog_bucket::{Bucket, WriterLock};
+use binlog_types::Backoff;
 use parking_lot::{Condvar, Mutex};
 
 use crate::files::upload_dir::list_objects;
@@ -150,17 +151,17 @@ impl Worker {
 
     /// Tries until the upload is complete, or the thread must stop.
     fn upload(&self, file: &FileInfo) -> Result<(), Error> {
-        let (name, mut pause) = (&file.name.text, FIRST_PAUSE);
+        let (name, mut backoff) = (&file.name.text, Backoff::new(FIRST_PAUSE, MAX_PAUSE));
         while let Err(error) = self.lock.check().and_then(|()| self.bucket.upload(name, &file.path)) {
             if !error.is_transient() {
                 return Err(error.into());
             }
+            let pause = backoff.next_pause();
             tracing::warn!(%error, file = name, ?pause, "cannot upload a binlog file; the checkpoint waits. Trying again");
             self.shared.change(|state| state.is_failing = true);
             if self.shared.wait(pause, |state| state.must_stop) {
                 return Ok(());
             }
-            pause = (pause * 2).min(MAX_PAUSE);
         }
         tracing::info!(file = name, "uploaded a binlog file");
         // After a stop, the directory may belong to the next writer.

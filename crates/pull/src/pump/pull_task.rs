@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_types::{CommitTs, Gap, GapReason, NodeId, Range};
+use binlog_types::{Backoff, CommitTs, Gap, GapReason, NodeId, Range};
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -73,7 +73,7 @@ struct PullTask {
 impl PullTask {
     async fn run(self) {
         let _notice = PanicNotice(Arc::clone(&self.receiver.inbox));
-        let mut pause = FIRST_RETRY_PAUSE;
+        let mut backoff = Backoff::new(FIRST_RETRY_PAUSE, MAX_RETRY_PAUSE);
         let mut last_logged: Option<(String, Instant)> = None;
         loop {
             let received_before = self.inbox().received_through();
@@ -89,7 +89,7 @@ impl PullTask {
                 },
             };
             if self.inbox().received_through() > received_before {
-                pause = FIRST_RETRY_PAUSE;
+                backoff.reset();
             }
             let error_text = error.to_string();
             let should_log =
@@ -99,8 +99,7 @@ impl PullTask {
                 last_logged = Some((error_text.clone(), Instant::now()));
             }
             self.inbox().set_status(error_text, false);
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(MAX_RETRY_PAUSE);
+            tokio::time::sleep(backoff.next_pause()).await;
         }
     }
 

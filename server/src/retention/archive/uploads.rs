@@ -8,7 +8,7 @@ use binlog_bucket::Bucket;
 use binlog_history::{Archiver, History, Upload};
 use binlog_index::IndexDirectory;
 use binlog_storage::Store;
-use binlog_types::CommitTs;
+use binlog_types::{Backoff, CommitTs};
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
@@ -101,7 +101,8 @@ async fn report_lag(context: &SharedContext) {
 }
 
 async fn upload_with_retries(context: &SharedContext, settings: &ArchiveSettings, first: FirstConnection) {
-    let (FirstConnection { mut connection, started_at }, mut pause) = (first, MIN_PAUSE);
+    let FirstConnection { mut connection, started_at } = first;
+    let mut backoff = Backoff::new(MIN_PAUSE, MAX_PAUSE.min(settings.interval));
     loop {
         let before = context.history.archived_range();
         let error = match connection.await {
@@ -112,10 +113,9 @@ async fn upload_with_retries(context: &SharedContext, settings: &ArchiveSettings
         context.metrics.archive_errors.inc();
         tracing::error!(%error, "cannot upload to the archive; the pump keeps the binlogs, and tries again");
         if context.history.archived_range() != before {
-            pause = MIN_PAUSE;
+            backoff.reset();
         }
-        sleep(pause).await;
-        pause = (2 * pause).min(MAX_PAUSE).min(settings.interval);
+        sleep(backoff.next_pause()).await;
         let (history, owner) = (context.history.clone(), owner(&context.settings.data_dir));
         connection = in_thread(move || Archiver::connect(&history, &owner, started_at));
     }

@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use binlog_storage::Unresolved;
-use binlog_types::{CommitTs, StartTs, Ts};
+use binlog_types::{Backoff, CommitTs, StartTs, Ts};
 
 /// The age at which the pump first asks about a prewrite. TiDB sends most outcomes earlier.
 const FIRST_QUERY_AGE: Duration = Duration::from_secs(2);
@@ -66,10 +66,10 @@ pub struct Schedule {
     queries: HashMap<StartTs, QueryState>,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 struct QueryState {
     next_at: Duration,
-    pause: Duration,
+    backoff: Backoff,
     is_locked: bool,
     /// TiKV has not replied yet.
     in_flight: bool,
@@ -95,9 +95,9 @@ impl Schedule {
             if due.len() >= max_queries {
                 break;
             }
-            let state = self.queries.entry(prewrite.start_ts).or_insert(QueryState {
+            let state = self.queries.entry(prewrite.start_ts).or_insert_with(|| QueryState {
                 next_at: now,
-                pause: MIN_PAUSE,
+                backoff: Backoff::new(MIN_PAUSE, MAX_PAUSE),
                 is_locked: false,
                 in_flight: false,
             });
@@ -125,11 +125,7 @@ impl Schedule {
         state.is_locked = matches!(reply, OutcomeReply::Locked { .. });
         let pause = match reply {
             OutcomeReply::Locked { ends_in } => ends_in.clamp(MIN_PAUSE, MAX_LOCKED_PAUSE),
-            _ => {
-                let pause = state.pause;
-                state.pause = (pause * 2).min(MAX_PAUSE);
-                pause
-            }
+            _ => state.backoff.next_pause(),
         };
         state.next_at = now + pause;
     }

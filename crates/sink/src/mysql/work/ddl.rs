@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use binlog_catalog::{Column, SchemaChange, TableKind, doubt_about};
-use binlog_database::connection::Backoff;
+use binlog_database::connection::Retries;
 use binlog_database::error_class::{
     ALREADY_DONE, ErrorClass, MISSING_OBJECT, MULTIPLE_PRIMARY_KEYS, classify, server_code,
 };
@@ -137,7 +137,7 @@ impl DdlRun {
         mut unsure: bool,
     ) -> Result<bool, Error> {
         let with_statement = |source| Error::statement(&statement.location, &statement.sql, source);
-        let mut backoff = Backoff::default();
+        let mut retries = Retries::default();
         let mut sql = statement.sql.as_str();
         loop {
             let mut result = match &statement.time_zone {
@@ -207,7 +207,7 @@ impl DdlRun {
                 return Err(with_statement(error));
             }
             unsure |= classify(&error) == ErrorClass::ConnectionLost;
-            if !backoff.wait_for_retry(&error).await {
+            if !retries.wait(&error).await {
                 return Err(with_statement(error));
             }
         }

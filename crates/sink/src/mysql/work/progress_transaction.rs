@@ -7,7 +7,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use binlog_catalog::{ChangeKind, Row};
-use binlog_database::connection::Backoff;
+use binlog_database::connection::Retries;
 use binlog_database::error_class::{ErrorClass, classify};
 use binlog_database::server_identity::LostCommits;
 use binlog_database::{NotApplied, shorten_sql};
@@ -68,7 +68,7 @@ impl ProgressTransaction {
         connection: &mut Connection,
         sink_tables: Option<&SinkTables>,
     ) -> Result<(), Error> {
-        let mut backoff = Backoff::default();
+        let mut retries = Retries::default();
         let mut overwrite_duplicates = false;
         loop {
             let Err((error, commit_sent)) =
@@ -103,7 +103,7 @@ impl ProgressTransaction {
                     Some(_) | None => {}
                 }
             }
-            if !backoff.wait_for_retry(&source).await {
+            if !retries.wait(&source).await {
                 return Err(Error::statement(&self.location, "COMMIT", source));
             }
         }

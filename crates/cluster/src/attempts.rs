@@ -1,4 +1,4 @@
-//! Exponential backoff for retries.
+//! Waits between the attempts of a call, until its time is up.
 
 use std::time::Duration;
 
@@ -6,27 +6,29 @@ use tokio::time::{Instant, sleep};
 
 /// Doubles the pause after each attempt, up to `max_pause`, until `timeout` expires.
 #[derive(Debug)]
-pub(crate) struct Backoff {
+pub(crate) struct Attempts {
     started: Instant,
     timeout: Duration,
-    next_pause: Duration,
-    max_pause: Duration,
+    backoff: binlog_types::Backoff,
 }
 
-impl Backoff {
+impl Attempts {
     /// Starts the timer. No attempt is scheduled after `timeout` has expired.
     pub(crate) fn new(first_pause: Duration, max_pause: Duration, timeout: Duration) -> Self {
-        Backoff { started: Instant::now(), timeout, next_pause: first_pause, max_pause }
+        Attempts {
+            started: Instant::now(),
+            timeout,
+            backoff: binlog_types::Backoff::new(first_pause, max_pause),
+        }
     }
 
     /// Waits before the next attempt, for at least `min_pause`. Returns false at once if no time is left.
     pub(crate) async fn wait(&mut self, min_pause: Duration) -> bool {
-        let pause = self.next_pause.max(min_pause);
+        let pause = self.backoff.next_pause().max(min_pause);
         if self.started.elapsed() + pause >= self.timeout {
             return false;
         }
         sleep(pause).await;
-        self.next_pause = (self.next_pause * 2).min(self.max_pause);
         true
     }
 
@@ -43,7 +45,7 @@ mod tests {
     #[tokio::test]
     async fn backoff_ends_at_its_limit() {
         let limit = Duration::from_millis(200);
-        let mut backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(20), limit);
+        let mut backoff = Attempts::new(Duration::from_millis(2), Duration::from_millis(20), limit);
         let mut attempts = 0;
         while backoff.wait(Duration::ZERO).await {
             attempts += 1;
