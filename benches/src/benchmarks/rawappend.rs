@@ -9,7 +9,7 @@ use std::time::Instant;
 use anyhow::anyhow;
 use parking_lot::{Condvar, Mutex};
 use rustix::fs::{FallocateFlags, fallocate};
-use zstd_safe::{CCtx, CParameter};
+use zstd::zstd_safe::{self, CCtx, CParameter};
 
 use crate::latency::Latencies;
 use crate::load;

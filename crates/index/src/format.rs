@@ -169,9 +169,7 @@ pub(crate) fn encode(outline: &Outline, counts: &FileCounts, filters: &[u8]) -> 
     header.extend(VERSION.to_le_bytes());
     let mut parts = Vec::new();
     for plain in [outline.encode_to_vec(), counts.encode_to_vec()] {
-        let mut stored = vec![0; zstd_safe::compress_bound(plain.len())];
-        let stored_len = zstd_safe::compress(stored.as_mut_slice(), &plain, COMPRESSION_LEVEL);
-        stored.truncate(stored_len.map_err(zstd_safe::get_error_name)?);
+        let stored = zstd::bulk::compress(&plain, COMPRESSION_LEVEL).map_err(|error| error.to_string())?;
         let length = |bytes: &[u8]| {
             u32::try_from(bytes.len())
                 .ok()
@@ -304,7 +302,7 @@ fn read_part<T: Message + Default>(file: &File, path: &Path, part: Part) -> Resu
         return Err(Error::damaged(path, "the list of blocks is damaged"));
     }
     let mut plain = vec![0; part.plain_len as usize];
-    zstd_safe::decompress(plain.as_mut_slice(), &stored)
-        .map_err(|code| Error::damaged(path, zstd_safe::get_error_name(code)))?;
+    zstd::bulk::decompress_to_buffer(&stored, &mut plain)
+        .map_err(|error| Error::damaged(path, error.to_string()))?;
     T::decode(plain.as_slice()).map_err(|error| Error::damaged(path, error.to_string()))
 }

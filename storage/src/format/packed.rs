@@ -15,7 +15,7 @@
 use std::borrow::Cow;
 
 use static_assertions::const_assert_eq;
-use zstd_safe::{CCtx, CParameter};
+use zstd::zstd_safe::{self, CCtx, CParameter};
 
 use super::reader::Reader;
 use super::record;

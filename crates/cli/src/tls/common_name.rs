@@ -1,44 +1,16 @@
-//! Finds the common name in the subject of an X.509 certificate. Parses only as much DER as this needs.
+//! Finds the common name in the subject of an X.509 certificate.
 
-/// The tag of a `SEQUENCE` in DER.
-const SEQUENCE: u8 = 0x30;
-/// The object identifier of common names, `2.5.4.3`, encoded.
-const COMMON_NAME: [u8; 3] = [0x55, 0x04, 0x03];
+use x509_cert::der::oid::db::rfc4519::COMMON_NAME;
+use x509_cert::der::{Decode as _, Reader as _, SliceReader};
+use x509_cert::name::RelativeDistinguishedName;
 
-/// Reads one element. Returns its tag, its content, and the bytes after it.
-fn read_element(bytes: &[u8]) -> Option<(u8, &[u8], &[u8])> {
-    let (&tag, rest) = bytes.split_first()?;
-    let (&first, rest) = rest.split_first()?;
-    let (length, rest) = match first {
-        0..=0x7f => (usize::from(first), rest),
-        0x81..=0x84 => {
-            let (digits, rest) = rest.split_at_checked(usize::from(first & 0x7f))?;
-            (digits.iter().fold(0_usize, |length, digit| length << 8 | usize::from(*digit)), rest)
-        }
-        _ => return None,
-    };
-    let (content, rest) = rest.split_at_checked(length)?;
-    Some((tag, content, rest))
-}
-
-fn read_sequence(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
-    let (tag, content, rest) = read_element(bytes)?;
-    (tag == SEQUENCE).then_some((content, rest))
-}
-
-/// Returns the first common name of a subject. `names` is the content of the subject's sequence.
-pub(super) fn find(mut names: &[u8]) -> Option<String> {
-    while !names.is_empty() {
-        let (_, mut set, rest) = read_element(names)?;
-        names = rest;
-        while !set.is_empty() {
-            let (attribute, rest) = read_sequence(set)?;
-            set = rest;
-            let (_, attribute_type, value) = read_element(attribute)?;
-            if attribute_type == COMMON_NAME {
-                let (_, text, _) = read_element(value)?;
-                return String::from_utf8(text.to_vec()).ok();
-            }
+/// Returns the first common name of a subject. `names` is the content of the subject's sequence, as `webpki` gives it.
+pub(super) fn find(names: &[u8]) -> Option<String> {
+    let mut names = SliceReader::new(names).ok()?;
+    while !names.is_finished() {
+        let name = RelativeDistinguishedName::decode(&mut names).ok()?;
+        if let Some(attribute) = name.iter().find(|attribute| attribute.oid == COMMON_NAME) {
+            return String::from_utf8(attribute.value.value().to_vec()).ok();
         }
     }
     None
@@ -47,6 +19,8 @@ pub(super) fn find(mut names: &[u8]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const SEQUENCE: u8 = 0x30;
 
     fn wrap(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
         let content = parts.concat();
@@ -67,7 +41,7 @@ mod tests {
 
     #[test]
     fn the_subjects_common_name_is_found() {
-        let subject = [name(&[0x55, 0x04, 0x0a], "PingCAP"), name(&COMMON_NAME, "binlog")].concat();
+        let subject = [name(&[0x55, 0x04, 0x0a], "PingCAP"), name(COMMON_NAME.as_bytes(), "binlog")].concat();
         assert_eq!(find(&subject).as_deref(), Some("binlog"));
         assert_eq!(find(&[]), None);
         assert_eq!(find(&name(&[0x55, 0x04, 0x0a], "PingCAP")), None);
@@ -75,7 +49,7 @@ mod tests {
 
     #[test]
     fn torn_bytes_have_no_name() {
-        let subject = name(&COMMON_NAME, "binlog");
+        let subject = name(COMMON_NAME.as_bytes(), "binlog");
         for end in 0..subject.len() {
             assert_eq!(find(&subject[..end]), None, "{end}");
         }

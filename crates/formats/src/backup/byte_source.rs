@@ -9,7 +9,6 @@ use flate2::read::MultiGzDecoder;
 use sha2::{Digest as _, Sha256};
 
 use crate::backup::error::Error;
-use crate::backup::zstd::ZstdReader;
 
 const BUFFER_BYTES: usize = 1 << 18;
 const GZIP: &[u8] = &[0x1f, 0x8b];
@@ -37,13 +36,27 @@ pub(crate) fn open(
     let (is_gzip, is_zstd) = (head.starts_with(GZIP), head.starts_with(ZSTD));
     let stored = io::Cursor::new(head).chain(stored);
     let plain: Box<dyn Read + Send> = if is_gzip {
-        Box::new(MultiGzDecoder::new(stored))
+        Box::new(Decoder(MultiGzDecoder::new(stored)))
     } else if is_zstd {
-        Box::new(ZstdReader::new(stored))
+        Box::new(Decoder(zstd::Decoder::new(stored).map_err(Error::reading(location))?))
     } else {
         Box::new(stored)
     };
     Ok(BufReader::with_capacity(BUFFER_BYTES, plain))
+}
+
+/// Says in plain words that a compressed file is not whole.
+struct Decoder<R>(R);
+
+impl<R: Read> Read for Decoder<R> {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        self.0.read(out).map_err(|error| match error.kind() {
+            kind @ io::ErrorKind::UnexpectedEof => {
+                io::Error::new(kind, "the file ends too early: it was cut off")
+            }
+            _ => error,
+        })
+    }
 }
 
 /// Compares a file with its SHA-256 in `checksums.json`.
@@ -109,5 +122,28 @@ mod tests {
         assert_eq!(read(&path, None).as_deref(), Ok("text"));
         fs::write(&path, "").unwrap();
         assert_eq!(read(&path, None).as_deref(), Ok(""));
+    }
+
+    fn plain(stored: &[u8]) -> io::Result<Vec<u8>> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, stored).unwrap();
+        let mut plain = Vec::new();
+        open(&Location::new(file.path()).unwrap(), None, Default::default())
+            .unwrap()
+            .read_to_end(&mut plain)?;
+        Ok(plain)
+    }
+
+    #[test]
+    fn all_frames_of_zstd_are_read_and_a_part_of_one_is_an_error() {
+        let zeros = vec![0; 3_000_000];
+        let numbers: Vec<u8> = (0..300_000u32).flat_map(u32::to_le_bytes).collect();
+        let stored =
+            [&zeros[..], b"", &numbers].map(|plain| zstd::bulk::compress(plain, 3).unwrap()).concat();
+        assert!(plain(&stored).unwrap() == [zeros, numbers].concat());
+
+        let error = plain(&stored[..stored.len() - 5]).unwrap_err();
+        assert!(error.to_string().contains("it was cut off"), "{error}");
+        assert!(plain(&[ZSTD, b"no zstd at all"].concat()).is_err());
     }
 }

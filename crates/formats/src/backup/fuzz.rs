@@ -62,9 +62,8 @@ fn rows(data: &[u8]) {
 fn no_rows_make_a_reader_panic() {
     let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
     gzip.write_all(ROWS.as_bytes()).unwrap();
-    let mut zstd = vec![0; 1000];
-    let length = zstd_safe::compress(zstd.as_mut_slice(), ROWS.as_bytes(), 3).unwrap();
+    let zstd = zstd::bulk::compress(ROWS.as_bytes(), 3).unwrap();
     let csv = "\"a\",\"b\"\r\n1,\"x\"\"\\n\"\n\\N,y\n";
-    let seeds = [ROWS.into(), csv.into(), gzip.finish().unwrap(), zstd[..length].to_vec()];
+    let seeds = [ROWS.into(), csv.into(), gzip.finish().unwrap(), zstd];
     drive::drive(&[("backup_rows", rows)], &seeds);
 }

@@ -21,7 +21,6 @@ mod literal;
 mod position;
 mod schema_file;
 mod sql_rows;
-mod zstd;
 
 pub use backup::{Backup, BackupKind, TableName};
 pub use batch::{Batch, BatchReader};

@@ -153,10 +153,7 @@ impl TableFiles {
 impl OpenFile {
     /// Appends a compressed frame with the text.
     fn write(&mut self, text: &[u8]) -> io::Result<()> {
-        let mut frame = vec![0; zstd_safe::compress_bound(text.len())];
-        let length = zstd_safe::compress(frame.as_mut_slice(), text, COMPRESSION_LEVEL)
-            .map_err(|code| io::Error::other(zstd_safe::get_error_name(code)))?;
-        frame.truncate(length);
+        let frame = zstd::bulk::compress(text, COMPRESSION_LEVEL)?;
         self.file.write_all(&frame)?;
         self.digest.update(&frame);
         self.bytes += frame.len() as u64;
