@@ -16,6 +16,8 @@ mod known_pumps;
 mod time;
 mod tls;
 mod ts;
+#[doc(hidden)]
+pub mod varint;
 mod zone;
 
 pub use action::{ActionEntry, ActionResult};

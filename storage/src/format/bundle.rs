@@ -26,7 +26,7 @@
 //! In format 1 there are no commits. The field at offset 8 is the number of prewrites, and the directory
 //! holds each start_ts as u64.
 
-use binlog_types::{CommitTs, StartTs};
+use binlog_types::{CommitTs, StartTs, varint};
 use bytes::Bytes;
 use static_assertions::const_assert_eq;
 
@@ -58,7 +58,7 @@ struct DirectoryPart {
 impl DirectoryPart {
     fn add_start_ts(&mut self, start_ts: StartTs) {
         let difference = start_ts.raw().wrapping_sub(self.last_start_ts).cast_signed();
-        put_varint(((difference << 1) ^ (difference >> 63)).cast_unsigned(), &mut self.bytes);
+        varint::put(&mut self.bytes, ((difference << 1) ^ (difference >> 63)).cast_unsigned());
         self.last_start_ts = start_ts.raw();
         self.count += 1;
     }
@@ -77,14 +77,6 @@ fn read_start_ts(r: &mut Reader<'_>, last_start_ts: &mut u64) -> Result<StartTs,
     Ok(StartTs::new(*last_start_ts))
 }
 
-fn put_varint(mut value: u64, out: &mut Vec<u8>) {
-    while value >= 0x80 {
-        out.push(value as u8 | 0x80);
-        value >>= 7;
-    }
-    out.push(value as u8);
-}
-
 impl BundleBuilder {
     /// Adds a prewrite that is encoded as a [`record`](super::record).
     pub(crate) fn add_prewrite(&mut self, start_ts: StartTs, record: &[u8]) {
@@ -96,8 +88,8 @@ impl BundleBuilder {
 
     pub(crate) fn add_commit(&mut self, start_ts: StartTs, commit_ts: CommitTs, extra: &[u8]) {
         self.commits.add_start_ts(start_ts);
-        put_varint(commit_ts.raw().wrapping_sub(start_ts.raw()), &mut self.commits.bytes);
-        put_varint(extra.len() as u64, &mut self.commits.bytes);
+        varint::put(&mut self.commits.bytes, commit_ts.raw().wrapping_sub(start_ts.raw()));
+        varint::put(&mut self.commits.bytes, extra.len() as u64);
         self.extras.extend_from_slice(extra);
     }
 
@@ -118,8 +110,8 @@ impl BundleBuilder {
         let out = &mut self.out;
         out.clear();
         out.extend_from_slice(&[FORMAT, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0]);
-        put_varint(self.prewrites.count, out);
-        put_varint(self.commits.count, out);
+        varint::put(out, self.prewrites.count);
+        varint::put(out, self.commits.count);
         out.extend_from_slice(&self.prewrites.bytes);
         out.extend_from_slice(&self.commits.bytes);
         let length = u32::try_from(out.len() - HEADER_LEN).expect("a bundle is small");

@@ -1,5 +1,7 @@
 //! Reads integers from a byte slice, with bounds checks.
 
+use binlog_types::varint;
+
 use super::FormatError;
 
 /// The bytes that are still to be read.
@@ -42,19 +44,7 @@ impl<'a> Reader<'a> {
 
     /// Reads an unsigned LEB128 varint.
     pub(crate) fn varint(&mut self) -> Result<u64, FormatError> {
-        let mut value = 0;
-        for shift in (0..u64::BITS).step_by(7) {
-            let byte = self.u8()?;
-            let bits = u64::from(byte & 0x7f);
-            if bits << shift >> shift != bits {
-                break;
-            }
-            value |= bits << shift;
-            if byte < 0x80 {
-                return Ok(value);
-            }
-        }
-        Err(FormatError::Corrupt("a number is too large"))
+        varint::read(|| self.u8())?.ok_or(FormatError::Corrupt("a number is too large"))
     }
 
     /// Fails if there are more bytes.

@@ -107,8 +107,9 @@ fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {
 
 /// A number with seven bits in each byte, and the bytes after it.
 fn varint(bytes: &[u8]) -> Option<(u64, &[u8])> {
-    let (number, rest) = bytes.split_at(1 + bytes.iter().take(9).position(|byte| *byte < 0x80)?);
-    Some((number.iter().rev().fold(0, |value, byte| value << 7 | u64::from(byte & 0x7f)), rest))
+    let mut rest = bytes.iter();
+    let number = binlog_types::varint::read(|| rest.next().copied().ok_or(())).ok()??;
+    Some((number, rest.as_slice()))
 }
 
 #[cfg(test)]

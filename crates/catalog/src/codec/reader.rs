@@ -1,5 +1,6 @@
 //! Reads bytes in order, with bounds checks. Also reads and writes Go's varints.
 
+use binlog_types::varint;
 use bytes::{BufMut, Bytes};
 
 use super::CodecError;
@@ -83,18 +84,9 @@ impl Reader {
     /// # Errors
     /// When the bytes end too early, or the number needs more than 64 bits.
     pub fn uvarint(&mut self) -> Result<u64, CodecError> {
-        let mut value = 0u64;
-        for shift in (0..64).step_by(7) {
-            let byte = self.byte()?;
-            if shift == 63 && byte > 1 {
-                break;
-            }
-            value |= u64::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
-                return Ok(value);
-            }
-        }
-        Err(CodecError::invalid(format!("a varint before offset {} does not fit into 64 bits", self.at)))
+        varint::read(|| self.byte())?.ok_or_else(|| {
+            CodecError::invalid(format!("a varint before offset {} does not fit into 64 bits", self.at))
+        })
     }
 
     /// Reads a signed varint, as Go's `binary.Varint` does.
@@ -108,12 +100,8 @@ impl Reader {
 }
 
 /// Writes an unsigned varint, as Go's `binary.PutUvarint` does.
-pub fn put_uvarint(out: &mut impl BufMut, mut value: u64) {
-    while value >= 0x80 {
-        out.put_u8(value as u8 | 0x80);
-        value >>= 7;
-    }
-    out.put_u8(value as u8);
+pub fn put_uvarint(out: &mut impl BufMut, value: u64) {
+    varint::put(out, value);
 }
 
 /// Writes a signed varint, as Go's `binary.PutVarint` does.

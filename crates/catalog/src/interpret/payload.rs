@@ -3,6 +3,7 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
+use binlog_types::varint;
 use bytes::Bytes;
 
 use crate::Error;
@@ -95,17 +96,13 @@ impl Cursor {
     }
 
     pub(super) fn varint(&mut self) -> Result<u64, Error> {
-        let mut value = 0;
-        for shift in (0..64).step_by(7) {
+        let number = varint::read::<Error>(|| {
             self.load(1)?;
             let byte = self.buffer.get((self.at - self.buffer_at) as usize).copied().unwrap_or_default();
             self.at += 1;
-            value |= u64::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
-                return Ok(value);
-            }
-        }
-        Err(self.malformed("a varint of more than ten bytes"))
+            Ok(byte)
+        })?;
+        number.ok_or_else(|| self.malformed("a varint of more than ten bytes"))
     }
 
     pub(super) fn skip(&mut self, bytes: u64) -> Result<(), Error> {

@@ -4,7 +4,7 @@ use std::io::{self, BufReader, Read as _, Seek as _, SeekFrom};
 use std::path::Path;
 
 use binlog_bucket::Location;
-use binlog_types::ClusterId;
+use binlog_types::{ClusterId, varint};
 use prost::Message as _;
 
 use crate::backup::backup::{Backup, BackupKind, TableName, checked_tso};
@@ -105,16 +105,11 @@ fn read_bytes(file: &Location) -> io::Result<Vec<u8>> {
 
 /// Copies a variable-length number, and returns it. `None`: there is no whole one.
 fn copy_varint(content: &mut impl io::BufRead, out: &mut Vec<u8>) -> io::Result<Option<u64>> {
-    let mut number = 0;
-    for (shift, byte) in (0..64).step_by(7).zip(content.bytes()) {
-        let byte = byte?;
-        out.push(byte);
-        number |= u64::from(byte & 0x7f) << shift;
-        if byte < 0x80 {
-            return Ok(Some(number));
-        }
+    let mut byte = [0];
+    match varint::read(|| content.read_exact(&mut byte).map(|()| byte[0]).inspect(|byte| out.push(*byte))) {
+        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(None),
+        number => number,
     }
-    Ok(None)
 }
 
 fn parse(bytes: &[u8], dir: &Location) -> Result<Backup, String> {

@@ -2,6 +2,7 @@
 
 use std::io::{self, BufReader, Read};
 
+use binlog_types::varint;
 use bytes::{Buf as _, Bytes};
 use prost::Message as _;
 use prost::encoding::{WireType, encode_key, encode_varint};
@@ -106,14 +107,8 @@ impl Fields {
     }
 
     fn varint(&mut self) -> io::Result<u64> {
-        let (mut number, mut byte) = (0, [0]);
-        for shift in (0..64).step_by(7) {
-            self.from.read_exact(&mut byte)?;
-            number |= u64::from(byte[0] & 0x7f) << shift;
-            if byte[0] < 0x80 {
-                return Ok(number);
-            }
-        }
-        Err(io::Error::other("a number has more than ten bytes"))
+        let mut byte = [0];
+        varint::read(|| self.from.read_exact(&mut byte).map(|()| byte[0]))?
+            .ok_or_else(|| io::Error::other("a number has more than ten bytes"))
     }
 }

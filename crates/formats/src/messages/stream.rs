@@ -5,6 +5,7 @@
 
 use std::io::{self, BufRead, Read as _};
 
+use binlog_types::varint;
 use bytes::Bytes;
 use prost::Message as _;
 
@@ -37,15 +38,7 @@ pub fn read_message(from: &mut impl BufRead) -> io::Result<Option<Binlog>> {
 }
 
 fn copy_varint(from: &mut impl BufRead, to: &mut Vec<u8>) -> io::Result<u64> {
-    let mut number = 0;
-    for shift in (0..u64::BITS).step_by(7) {
-        let mut byte = [0];
-        from.read_exact(&mut byte)?;
-        to.extend(byte);
-        number |= u64::from(byte[0] & 0x7f) << shift;
-        if byte[0] < 0x80 {
-            return Ok(number);
-        }
-    }
-    Err(io::Error::other("a number has more than 64 bits"))
+    let mut byte = [0];
+    let next_byte = || from.read_exact(&mut byte).map(|()| byte[0]).inspect(|byte| to.push(*byte));
+    varint::read(next_byte)?.ok_or_else(|| io::Error::other("a number has more than 64 bits"))
 }

@@ -85,6 +85,7 @@ fn skip_bytes(rest: &mut &[u8], bytes: u64) -> Result<(), String> {
     Ok(())
 }
 
+/// Unlike [`binlog_types::varint`], this drops the bits above 64, as the original does.
 fn read_varint(rest: &mut &[u8]) -> Result<u64, String> {
     let mut number = 0;
     for shift in (0..64).step_by(7) {
