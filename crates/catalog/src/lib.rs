@@ -12,6 +12,8 @@ pub mod codec;
 pub mod ddl;
 mod ddl_text;
 pub mod encode;
+#[doc(hidden)]
+pub mod equal_keys;
 mod error;
 mod filter;
 mod history;

@@ -29,11 +29,11 @@ mod scan;
 mod selection;
 mod table_names;
 
+pub use binlog_catalog::equal_keys::fold_text;
 pub use directory::IndexDirectory;
 pub use duplicates::possible_duplicates;
 pub use error::Error;
 pub use indexer::{Indexer, Progress};
-pub use key_hash::fold_text;
 pub use scan::{RecordSource, ScanBatch, SelectiveScan};
 pub use selection::{Counting, RowKey, Selection};
 pub use table_names::table_names;

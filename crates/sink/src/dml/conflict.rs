@@ -11,6 +11,7 @@
 
 use std::hash::{DefaultHasher, Hash as _, Hasher};
 
+use binlog_catalog::equal_keys::fold_for_collation;
 use binlog_catalog::{Column, IndexColumn, Row, Table, Value};
 
 /// The unique keys of a table.
@@ -127,40 +128,14 @@ fn hash_double(hash: &mut DefaultHasher, value: f64) {
     (value + 0.0).to_bits().hash(hash);
 }
 
-/// Collations that, for ASCII strings, ignore only letter case, trailing spaces and control characters.
-const CASE_ONLY_COLLATIONS: [&str; 10] = [
-    "utf8mb4_general_ci",
-    "utf8_general_ci",
-    "utf8mb3_general_ci",
-    "utf8mb4_unicode_ci",
-    "utf8_unicode_ci",
-    "utf8mb3_unicode_ci",
-    "utf8mb4_0900_ai_ci",
-    "utf8mb4_unicode_520_ci",
-    "gbk_chinese_ci",
-    "gb18030_chinese_ci",
-];
-
 fn hash_text(hash: &mut DefaultHasher, bytes: &[u8], collate: &str, prefix: Option<u32>) -> HashResult {
     let Ok(text) = std::str::from_utf8(bytes) else { return HashResult::Unhashable };
     let text = match prefix.and_then(|p| text.char_indices().nth(p as usize)) {
         Some((end, _)) => text.get(..end).unwrap_or(text),
         None => text,
     };
-    let collate = collate.to_ascii_lowercase();
-    let is_binary = collate.ends_with("_bin") || collate == "binary";
-    if !is_binary && (!text.is_ascii() || !CASE_ONLY_COLLATIONS.contains(&collate.as_str())) {
-        return HashResult::Unhashable;
-    }
-    // Ignore case, trailing spaces and control characters even for binary collations, because the destination may use
-    // another collation.
-    for byte in text
-        .trim_end_matches(|c: char| c == ' ' || c.is_ascii_control())
-        .bytes()
-        .filter(|b| !b.is_ascii_control())
-    {
-        hash.write_u8(byte.to_ascii_lowercase());
-    }
+    let Some(folded) = fold_for_collation(text, collate) else { return HashResult::Unhashable };
+    hash.write(&folded);
     hash.write_u8(0xff);
     HashResult::Hashed
 }

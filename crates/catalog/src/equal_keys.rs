@@ -1,0 +1,78 @@
+//! Which texts count as the same key.
+//!
+//! [`fold_text`] ignores case and trailing spaces. That is how `-key` and the index compare. A collation may ignore more:
+//! for most, `é` equals `e`. So code that must never miss an equal key asks [`fold_for_collation`].
+
+use std::borrow::Cow;
+
+/// Collations that, for ASCII strings, ignore only letter case, trailing spaces and control characters.
+const CASE_ONLY_COLLATIONS: [&str; 10] = [
+    "utf8mb4_general_ci",
+    "utf8_general_ci",
+    "utf8mb3_general_ci",
+    "utf8mb4_unicode_ci",
+    "utf8_unicode_ci",
+    "utf8mb3_unicode_ci",
+    "utf8mb4_0900_ai_ci",
+    "utf8mb4_unicode_520_ci",
+    "gbk_chinese_ci",
+    "gb18030_chinese_ci",
+];
+
+/// Converts a text to lower case, and strips its trailing spaces. Index files store hashes of the result, so it must not
+/// change.
+pub fn fold_text(text: &[u8]) -> Cow<'_, [u8]> {
+    if text.is_ascii() {
+        let trimmed = without_trailing_spaces(text);
+        return match trimmed.iter().any(u8::is_ascii_uppercase) {
+            true => Cow::Owned(trimmed.to_ascii_lowercase()),
+            false => Cow::Borrowed(trimmed),
+        };
+    }
+    let lower = String::from_utf8_lossy(text).to_lowercase();
+    Cow::Owned(lower.trim_end_matches(' ').as_bytes().to_vec())
+}
+
+fn without_trailing_spaces(text: &[u8]) -> &[u8] {
+    let length = text.iter().rposition(|byte| *byte != b' ').map_or(0, |last| last + 1);
+    &text[..length]
+}
+
+/// Returns bytes that are the same for all texts that are equal to `text` under `collation`. None: only the database knows
+/// which texts these are.
+///
+/// This folds a text also for a binary collation, because the destination may use another one.
+pub fn fold_for_collation<'a>(text: &'a str, collation: &str) -> Option<Cow<'a, [u8]>> {
+    let collation = collation.to_ascii_lowercase();
+    let is_binary = collation.ends_with("_bin") || collation == "binary";
+    if !is_binary && (!text.is_ascii() || !CASE_ONLY_COLLATIONS.contains(&collation.as_str())) {
+        return None;
+    }
+    Some(match text.contains(|c: char| c.is_ascii_control()) {
+        true => fold_text(text.replace(|c: char| c.is_ascii_control(), "").as_bytes()).into_owned().into(),
+        false => fold_text(text.as_bytes()),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A reader that follows a row to another key sends the folded text.
+    #[test]
+    fn folding_twice_changes_nothing() {
+        for c in '\0'..=char::MAX {
+            let text = format!("a{c}b {c} ");
+            let once = fold_text(text.as_bytes()).into_owned();
+            assert_eq!(fold_text(&once), once, "{c:?}");
+        }
+    }
+
+    #[test]
+    fn a_text_is_folded_only_if_its_collation_ignores_nothing_else() {
+        assert_eq!(fold_for_collation("A\u{1}b \t", "UTF8MB4_GENERAL_CI").as_deref(), Some(&b"ab"[..]));
+        assert_eq!(fold_for_collation("É", "utf8mb4_bin").as_deref(), Some("é".as_bytes()));
+        assert_eq!(fold_for_collation("é", "utf8mb4_general_ci"), None);
+        assert_eq!(fold_for_collation("ch", "utf8mb4_czech_ci"), None);
+    }
+}
