@@ -19,7 +19,8 @@ const MAX_BYTES: u64 = 512 << 20;
 /// Each segment is an open database, with its files.
 const MAX_SEGMENTS: usize = 8;
 
-/// The objects of one archive on the local disk. Beyond its limits, each scan keeps the segment that it reads, and the next.
+/// The objects of one archive on the local disk. The limits do not count the segments that scans have open:
+/// each scan holds the one that it reads, and the next.
 #[derive(Debug)]
 pub(crate) struct Cache {
     pub(crate) bucket: Bucket,
@@ -68,7 +69,7 @@ impl Cache {
                 let dir = downloaded.map_or_else(|| self.download_segment(segment.name), Ok)?;
                 let file = dir.path().join(SEGMENT_FILE);
                 ImportedRecords::open(dir, &file, self.origin.clone(), segment.name.range())
-                    .map_err(|error| self.explain(segment.name, error))?
+                    .map_err(|error| self.evict_if_damaged(segment.name, error))?
             }
         };
         // Closing a database takes time, so do it without the lock.
@@ -90,8 +91,9 @@ impl Cache {
         segments.remove(index).map(|(_, records)| records)
     }
 
-    /// Names the object if the error says that it is damaged. Also forgets it, because somebody may repair it.
-    pub(crate) fn explain(&self, name: Name, error: binlog_storage::Error) -> Error {
+    /// If the error says that the object is damaged, drops it from the cache, because somebody may repair it. The returned
+    /// error then names the object.
+    pub(crate) fn evict_if_damaged(&self, name: Name, error: binlog_storage::Error) -> Error {
         if error.kind() != ErrorKind::Corrupted {
             return error.into();
         }
@@ -100,7 +102,7 @@ impl Cache {
             binlog_storage::Error::Corrupt { problem, .. } => problem,
             other => other.to_string(),
         };
-        // RocksDB goes on with the path of the temporary file.
+        // The message of RocksDB ends with the path of our temporary file, which means nothing to the user.
         let problem = problem.split(" in /").next().unwrap_or_default().trim().to_owned();
         Error::Damaged { url: self.bucket.url().join(&name.to_string()).without_options(), problem }
     }

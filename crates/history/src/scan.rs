@@ -62,7 +62,7 @@ impl HistoryScan {
         };
         let batch = match &mut part {
             Part::Archived { scan, .. } => {
-                scan.next_batch(max_bytes).map_err(|error| scan.source().explain(error))
+                scan.next_batch(max_bytes).map_err(|error| scan.source().evict_if_damaged(error))
             }
             Part::Stored(scan) => scan.next_batch(max_bytes).map_err(Error::from),
         };
@@ -173,7 +173,7 @@ impl Segments {
 
     fn explain(&self, error: Error) -> Error {
         match (error, &self.current) {
-            (Error::Store(error), Some((name, _))) => self.archive.cache.explain(*name, error),
+            (Error::Store(error), Some((name, _))) => self.archive.cache.evict_if_damaged(*name, error),
             (error, _) => error,
         }
     }

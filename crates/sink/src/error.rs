@@ -212,7 +212,7 @@ pub enum Error {
         /// Line number. The first line is 1.
         line: usize,
         /// What is wrong.
-        reason: &'static str,
+        reason: String,
     },
 }
 

@@ -5,18 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::sources;
-
-/// Folders of crates that are free of circles. Add a crate when its last circle is gone.
-const CHECKED: &[&str] = &[
-    "benches",
-    "reparo",
-    "crates/arbiter",
-    "crates/console",
-    "crates/pull",
-    "crates/range",
-    "testing/rules",
-];
+use crate::sources::{self, Source};
 
 /// The place of a file: `write/queue.rs` is `["write", "queue"]`, `lib.rs` is empty.
 type Path = Vec<String>;
@@ -37,13 +26,13 @@ struct Import {
 
 type Files = BTreeMap<Path, File>;
 
-fn files(folder: &str) -> Files {
+fn files(folder: &str, sources: &[Source]) -> Files {
     let prefix = format!("{folder}/src/");
     let mut files = Files::new();
-    for source in sources::with_extension("rs") {
+    for source in sources {
         let Some(relative) = source.path.strip_prefix(&prefix) else { continue };
         let mut place: Path = relative.trim_end_matches(".rs").split('/').map(str::to_owned).collect();
-        if place.iter().any(|part| part == "tests" || part == "bin") {
+        if place.iter().any(|part| part == "tests" || part.ends_with("_tests") || part == "bin") {
             continue;
         }
         place.pop_if(|last| ["mod", "lib", "main"].contains(&last.as_str()));
@@ -179,9 +168,12 @@ fn circle(way: &mut Vec<Path>, graph: &BTreeMap<Path, BTreeSet<Path>>, seen: &mu
 #[test]
 fn files_do_not_import_each_other_in_a_circle() {
     let mut circles = Vec::new();
-    for folder in CHECKED {
-        let files = files(folder);
-        assert!(!files.is_empty(), "{folder}/src has no files");
+    let sources = sources::with_extension("rs");
+    let folders: BTreeSet<&str> =
+        sources.iter().filter_map(|source| Some(source.path.split_once("/src/")?.0)).collect();
+    assert!(folders.contains("storage") && folders.contains("crates/sink"), "{folders:?}");
+    for folder in folders {
+        let files = files(folder, &sources);
         let graph = files.keys().map(|place| (place.clone(), imported_files(place, &files))).collect();
         for place in files.keys() {
             let mut way = vec![place.clone()];

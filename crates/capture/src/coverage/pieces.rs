@@ -71,7 +71,7 @@ impl Pieces {
             together.resolved = together.resolved.min(waiting.resolved);
             together.failures = together.failures.max(waiting.failures);
             match ranges.last_mut() {
-                // Join pieces that touch. Otherwise, each split would leave one more.
+                // Join pieces that touch. Otherwise, each split of a region would add a piece for good.
                 Some(last) if last.end == start => last.end = end,
                 _ => ranges.push(KeyRange { start, end }),
             }

@@ -55,7 +55,7 @@ fn ordered_statements(part: &[PlannedChange]) -> impl Iterator<Item = (usize, &G
     let of_round = |round| {
         part.iter()
             .enumerate()
-            .filter_map(move |(position, planned)| Some((position, planned.statements.get(round)?)))
+            .filter_map(move |(index, planned)| Some((index, planned.statements.get(round)?)))
     };
     of_round(0).chain(of_round(1))
 }
@@ -224,13 +224,13 @@ impl PartWriter {
             .map_err(|source| UndoError::StatementFailed { source: source.into() })?;
         let mut conflicts = BTreeMap::new();
         let mut result = Ok(());
-        for (position, statement) in ordered_statements(part) {
-            let Some(planned) = part.get(position).filter(|_| !conflicts.contains_key(&position)) else {
+        for (index, statement) in ordered_statements(part) {
+            let Some(planned) = part.get(index).filter(|_| !conflicts.contains_key(&index)) else {
                 continue;
             };
             match run_statement(session, &planned.change, statement).await {
                 Ok(()) => {}
-                Err(error) if is_conflict(&error) => drop(conflicts.insert(position, error)),
+                Err(error) if is_conflict(&error) => drop(conflicts.insert(index, error)),
                 Err(error) => {
                     result = Err(error);
                     break;
@@ -244,17 +244,16 @@ impl PartWriter {
 
     /// Removes the changes with conflicts from the part, and reports them. Returns the number of their rows.
     fn skip(&mut self, part: &mut Vec<PlannedChange>, conflicts: &BTreeMap<usize, Error>) -> u64 {
-        let blocked =
-            conflicts.iter().filter(|(_, error)| is_taken_value(error)).map(|(position, _)| *position);
+        let blocked = conflicts.iter().filter(|(_, error)| is_taken_value(error)).map(|(index, _)| *index);
         let blocked = with_rows_that_wait(part, blocked.collect());
-        let (mut position, rows_before) = (0, row_count(part));
+        let (mut index, rows_before) = (0, row_count(part));
         part.retain(|planned| {
-            let reason = if blocked.contains(&position) {
+            let reason = if blocked.contains(&index) {
                 Some(VALUE_TAKEN)
             } else {
-                conflicts.get(&position).map(|_| "somebody else has changed it")
+                conflicts.get(&index).map(|_| "somebody else has changed it")
             };
-            position += 1;
+            index += 1;
             if let Some(reason) = reason {
                 self.report.skip(&planned.change, reason);
             }
@@ -280,12 +279,12 @@ fn may_succeed_later(error: &Error) -> bool {
 fn with_rows_that_wait(part: &[PlannedChange], mut blocked: HashSet<usize>) -> HashSet<usize> {
     let values: Vec<_> = part.iter().map(|planned| unique_value_changes(&planned.change)).collect();
     let mut waiting_rows: HashMap<u64, usize> = HashMap::new();
-    for (position, values) in values.iter().enumerate() {
-        waiting_rows.extend(values.iter().filter_map(|value| Some((value.gained?, position))));
+    for (index, values) in values.iter().enumerate() {
+        waiting_rows.extend(values.iter().filter_map(|value| Some((value.gained?, index))));
     }
     let mut unvisited: Vec<usize> = blocked.iter().copied().collect();
-    while let Some(position) = unvisited.pop() {
-        for kept_value in values.get(position).into_iter().flatten().filter_map(|value| value.lost) {
+    while let Some(index) = unvisited.pop() {
+        for kept_value in values.get(index).into_iter().flatten().filter_map(|value| value.lost) {
             if let Some(waiting) = waiting_rows.remove(&kept_value)
                 && blocked.insert(waiting)
             {

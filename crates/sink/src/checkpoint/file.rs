@@ -15,6 +15,17 @@ pub(crate) struct FileCheckpoint {
     path: PathBuf,
 }
 
+/// The keys of the file. Older versions of the original add a table `[ts-map]`, which the sink does not need.
+#[derive(serde::Deserialize)]
+struct Savepoint {
+    #[serde(rename = "commitTS")]
+    commit_ts: u64,
+    #[serde(rename = "schema-version", default)]
+    schema_version: i64,
+    #[serde(default)]
+    consistent: bool,
+}
+
 impl FileCheckpoint {
     /// Sets the path, without opening the file. The directory must exist.
     pub(crate) fn new(path: &Path) -> Self {
@@ -49,41 +60,13 @@ impl FileCheckpoint {
     }
 
     fn parse(&self, text: &str) -> Result<Option<Checkpoint>, Error> {
-        let invalid = |line, reason| Error::InvalidSavepoint { path: self.path.clone(), line, reason };
         binlog_disk::checksum::verify(text.as_bytes())
             .map_err(|mismatch| Error::ChangedSavepoint { path: self.path.clone(), mismatch })?;
-        let mut commit_ts = None;
-        let mut schema_version = 0;
-        let mut consistent = false;
-        for (number, line) in (1..).zip(text.lines().map(str::trim)) {
-            if line.is_empty() || line.starts_with('#') {
-                continue;
-            }
-            // Older versions of the original append a table `[ts-map]`, which the sink does not need.
-            if line.starts_with('[') {
-                break;
-            }
-            let (key, value) = line.split_once('=').ok_or_else(|| invalid(number, "expected key = value"))?;
-            let value = value.trim();
-            match key.trim() {
-                "commitTS" => {
-                    let parsed = value.parse::<u64>();
-                    commit_ts = Some(parsed.map_err(|_| invalid(number, "commitTS is not a timestamp"))?);
-                }
-                "schema-version" => {
-                    let parsed = value.parse();
-                    schema_version =
-                        parsed.map_err(|_| invalid(number, "schema-version is not an integer"))?;
-                }
-                "consistent" => {
-                    let parsed = value.parse();
-                    consistent =
-                        parsed.map_err(|_| invalid(number, "consistent is neither true nor false"))?;
-                }
-                _ => {}
-            }
-        }
-        let commit_ts = commit_ts.ok_or_else(|| invalid(1, "commitTS is missing"))?;
+        let Savepoint { commit_ts, schema_version, consistent } = toml::from_str(text).map_err(|error| {
+            let text_before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+            let (line, reason) = (text_before.split('\n').count(), error.message().to_owned());
+            Error::InvalidSavepoint { path: self.path.clone(), line, reason }
+        })?;
         Ok((commit_ts != 0).then_some(Checkpoint {
             commit_ts: CommitTs::new(commit_ts),
             schema_version: SchemaVersion(schema_version),

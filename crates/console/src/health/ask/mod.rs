@@ -48,7 +48,7 @@ struct Entries {
 }
 
 impl Doctor {
-    /// Asks everybody. Whatever does not answer in time is a failure in the state.
+    /// Asks all nodes and servers. The [`State`] records a failure for each one that does not answer in time.
     pub async fn ask(&self) -> State {
         let asker = self.asker();
         let oracle = asker.deadline.limit(self.ask_oracle());

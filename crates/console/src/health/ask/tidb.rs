@@ -21,7 +21,7 @@ pub(super) async fn ask(asker: &Asker, host: &str) -> Server<Tidb> {
 }
 
 async fn count_skipped(asker: &Asker, host: &str) -> Option<u64> {
-    // If the time ends here, the settings still count.
+    // This has its own time limit, so that a slow answer does not cost the settings that TiDB has already told.
     let reply = asker.deadline.limit(asker.get(host, "/metrics")).await.ok()?;
     read_metrics(&reply).ok()?.value("tidb_server_critical_error_total")
 }

@@ -5,7 +5,7 @@ use binlog_database::literal;
 
 use crate::Checkpoint;
 
-/// The row as the text of a drainer's checkpoint, so that all other code handles only that format.
+/// SQL that builds the JSON of a drainer's checkpoint from the row. So all other code handles only that format.
 const AS_TEXT: &str = r#"concat('{"consistent":', if(status = 0, 'true', 'false'), ',"commitTS":', ts, ',"ts-map":{},"schema-version":0}')"#;
 
 pub(super) const COLUMNS: &str =
