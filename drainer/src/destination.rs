@@ -8,7 +8,7 @@ use binlog_database::MySqlDestination;
 use binlog_sink::{FileDestination, TopicDestination, UploadOptions};
 use binlog_types::{ByteSize, parse_retention};
 
-use crate::settings::refuse;
+use crate::error::refuse;
 use crate::{Destination, Error, Syncer, kafka};
 
 /// All SQL modes of MySQL and TiDB. [`sql_modes`] drops NO_BACKSLASH_ESCAPES.

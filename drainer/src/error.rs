@@ -128,3 +128,7 @@ impl Error {
         move |source| Error::File { action, path, source }
     }
 }
+
+pub(crate) fn refuse<T>(text: impl Into<String>) -> Result<T, Error> {
+    Err(Error::Config(text.into()))
+}

@@ -6,12 +6,12 @@
 
 use std::collections::HashSet;
 
-use binlog_catalog::{ChangeKind, Ddl, Event, TableFilter, Transaction, Value};
+use binlog_catalog::{ChangeKind, Event, TableFilter, Transaction, Value};
 use binlog_pull::{EventFilter, filter_event};
 use binlog_sink::{LOOPBACK_MARK_SCHEMA, LOOPBACK_MARK_TABLE};
 use binlog_types::CommitTs;
 
-use crate::event_rules::EventRules;
+use crate::event_rules::{EventRules, without_effect};
 
 #[derive(Clone, Debug)]
 pub(crate) struct EventFilterSettings {
@@ -74,11 +74,6 @@ impl EventFilterSettings {
     }
 }
 
-/// Removes the changes of a DDL that is skipped.
-pub(crate) fn without_effect(ddl: Ddl) -> Event {
-    Event::Ddl(Ddl { changes: Vec::new(), ..ddl })
-}
-
 fn is_mark_table(schema: &str, table: &str) -> bool {
     schema.eq_ignore_ascii_case(LOOPBACK_MARK_SCHEMA) && table.eq_ignore_ascii_case(LOOPBACK_MARK_TABLE)
 }
@@ -100,6 +95,7 @@ fn is_marked(txn: &Transaction, channel: i64) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use binlog_catalog::Ddl;
     use std::sync::Arc;
 
     use binlog_catalog::{Chunk, ColumnType, RowChange, SchemaChange, TableBuilder, TableRef};

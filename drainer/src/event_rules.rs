@@ -7,7 +7,6 @@ use binlog_sink::ChangeFilter;
 use regex::{Regex, RegexBuilder};
 
 use crate::config::{FilterRule, MigrateRule};
-use crate::event_filter::without_effect;
 
 /// All rules. As in the original, the Go version of TiDB Binlog, the first matching entry decides.
 #[derive(Clone, Debug, Default)]
@@ -263,6 +262,11 @@ fn changed_table(ddl: &Ddl) -> (String, String) {
         ) => names(t),
         None => (ddl.schema.clone(), String::new()),
     }
+}
+
+/// Removes the changes of a DDL that is skipped.
+pub(crate) fn without_effect(ddl: Ddl) -> Event {
+    Event::Ddl(Ddl { changes: Vec::new(), ..ddl })
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use binlog_kafka::{ClientSettings, Producer, ProducerSettings};
 use binlog_sink::TopicDestination;
 use binlog_types::ClusterId;
 
-use crate::settings::refuse;
+use crate::error::refuse;
 use crate::{Destination, Error};
 
 const MAX_TOPIC_CHARS: usize = 249;

@@ -12,6 +12,7 @@ use binlog_types::{ClusterId, CommitTs, NodeId, SystemClock, TlsConfig, capped_s
 use jiff::tz::TimeZone;
 
 use crate::destination::{self, Output};
+use crate::error::refuse;
 use crate::event_filter::EventFilterSettings;
 use crate::event_rules::EventRules;
 use crate::reader_state::AcceptSettings;
@@ -79,10 +80,6 @@ impl Settings {
             change_filter: Some(std::sync::Arc::new(self.event_filter.event_rules.clone())),
         }
     }
-}
-
-pub(crate) fn refuse<T>(text: impl Into<String>) -> Result<T, Error> {
-    Err(Error::Config(text.into()))
 }
 
 impl Config {

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
-use crate::membership::drain::DrainControl;
+use crate::membership::drain_status::DrainControl;
 use crate::membership::oracle::TimeSource;
 use crate::membership::registry_copy::RegistryCopy;
 use crate::reporting::metrics::Metrics;

@@ -20,10 +20,10 @@ use crate::context::{CallCounts, Context, DiskSpace, GcTrigger, Samples, SchemaN
 use crate::data_dir::DataDir;
 use crate::error::{Error, FIRST_TSO_ACTION, REGISTER_ACTION};
 use crate::membership::cluster_access::{ClusterAccess, connect_to_cluster};
-use crate::membership::drain::{self, DrainControl, DrainResult};
+use crate::membership::drain_status::{DrainControl, DrainResult};
 use crate::membership::oracle::{self, TimeSource};
 use crate::membership::registry_copy::RegistryCopy;
-use crate::membership::{known_pumps, registrar};
+use crate::membership::{drain, known_pumps, registrar};
 use crate::reporting::metrics::Metrics;
 use crate::reporting::{report, status_log};
 use crate::retention::archive::control::ArchiveControl;
@@ -344,7 +344,7 @@ impl Pump {
         registrar::register(context, now).await?;
         self.tasks.spawn(registrar::notify_online(context.clone()));
         if let Some(cluster) = embedded {
-            self.tasks.spawn(oracle::take_over_oracle(context.clone(), cluster));
+            self.tasks.spawn(timestamps::take_over_oracle(context.clone(), cluster));
         }
         self.tasks.spawn(context.registry_copy.clone().keep_saved(context.stop.clone()));
         self.tasks.spawn(status_log::run(context.clone()));

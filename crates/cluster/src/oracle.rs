@@ -52,3 +52,10 @@ impl Oracle {
         Ok(timestamps)
     }
 }
+
+impl PdClient {
+    /// Returns an oracle that fetches its timestamps from this PD.
+    pub fn oracle(&self) -> Oracle {
+        Oracle::pd(self.clone())
+    }
+}

@@ -16,10 +16,10 @@ use bytes::Bytes;
 use tonic::transport::Channel;
 
 use self::leader_client::{LeaderClient, PdGrpcClient};
+use crate::Error;
 use crate::endpoint::{channel, normalize_url};
 use crate::oracle::batch::Batcher;
 use crate::tls::Tls;
-use crate::{Error, Oracle};
 
 /// How many regions to ask for at once.
 const MAX_REGIONS: i32 = 1024;
@@ -55,11 +55,6 @@ impl PdClient {
     /// When PD has not answered for ten seconds.
     pub async fn ts(&self) -> Result<Ts, Error> {
         Ok(self.timestamps.fetch(1).await?.last)
-    }
-
-    /// Returns an oracle that fetches its timestamps from this PD.
-    pub fn oracle(&self) -> Oracle {
-        Oracle::pd(self.clone())
     }
 
     /// The client URLs of all known members of PD.

@@ -7,6 +7,8 @@ mod etcd;
 pub(crate) mod files;
 mod hold;
 mod imports;
+mod lease_holder;
+mod listing;
 mod name_lease;
 mod restore;
 mod skips;
@@ -19,10 +21,13 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tracing::warn;
 
+use crate::{Error, NodeKind, NodeStatus, TidbServer};
+
 pub use self::hold::Hold;
 pub use self::imports::Import;
-pub use self::name_lease::{LeaseHolder, NameLease};
-use crate::{Error, NodeKind, NodeStatus, TidbServer};
+pub use self::lease_holder::LeaseHolder;
+pub use self::listing::Listing;
+pub use self::name_lease::NameLease;
 
 /// A client of the registry. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -34,28 +39,6 @@ pub struct Registry {
 enum Backend {
     Etcd(Arc<etcd::Etcd>),
     Directory(Arc<directory::Directory>),
-}
-
-/// All entries of pumps, or all entries of drainers.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Listing {
-    /// The readable entries, sorted by name.
-    pub nodes: Vec<NodeStatus>,
-    /// The etcd keys or files of unreadable entries, and what is wrong with them.
-    pub invalid_entries: Vec<(String, String)>,
-}
-
-impl Listing {
-    /// All nodes.
-    ///
-    /// # Errors
-    /// When an entry is unreadable. The error names its key.
-    pub fn into_all(self) -> Result<Vec<NodeStatus>, Error> {
-        match self.invalid_entries.into_iter().next() {
-            Some((key, why)) => Err(Error::InvalidEntry { key, why }),
-            None => Ok(self.nodes),
-        }
-    }
 }
 
 impl Registry {

@@ -13,6 +13,7 @@
 //! follower knows that it has none (see [`version_tracker`]).
 
 mod collations;
+mod error;
 mod reader;
 mod requests;
 mod snapshot;
@@ -27,6 +28,7 @@ use binlog_proto::store::SchemaObject;
 use binlog_types::{ClockHandle, JobId, SchemaVersion, Ts};
 
 pub use self::collations::compares_bytes;
+pub use self::error::{FollowError, SchemaStorageError};
 use self::reader::{MetaReader, RawJob};
 pub use self::requests::JobRequests;
 pub use self::snapshot::SchemaSnapshot;
@@ -38,32 +40,6 @@ use crate::{PdClient, TikvClient};
 const JOB_OVERLAP: i64 = 4096;
 /// How often to reread the `JOB_OVERLAP` window while some versions are incomplete.
 const OVERLAP_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Why a poll failed. The next poll tries again.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum FollowError {
-    /// PD or TiKV failed.
-    #[error(transparent)]
-    Cluster(#[from] crate::Error),
-    /// TiKV contains an invalid database, table, DDL job or schema diff.
-    #[error("cannot read {object} from TiKV: {cause}")]
-    InvalidObject {
-        /// What was read.
-        object: String,
-        /// What is wrong with the object.
-        cause: binlog_catalog::Error,
-    },
-    /// TiKV contains an invalid version or key.
-    #[error("{0}")]
-    Malformed(String),
-    /// The schema history cannot be stored.
-    #[error("cannot store the schema history: {0}")]
-    StorageFailed(#[from] SchemaStorageError),
-}
-
-/// An error of a [`SchemaStorage`].
-pub type SchemaStorageError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Stores the schema objects that a [`SchemaFollower`] reads.
 pub trait SchemaStorage: Send + Sync {

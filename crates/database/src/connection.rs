@@ -9,11 +9,12 @@ use sqlx::{AssertSqlSafe, Connection as _, Row as _};
 use tokio::time::Instant;
 
 use crate::error::Error;
-use crate::error_class::{ErrorClass, classify, is_refused_value};
+use crate::error_class::{ErrorClass, classify, is_refused_value, server_code};
 use crate::opening::{self, SessionId};
 use crate::server_identity::ServerInstance;
+use crate::views;
 use crate::writer::Writer;
-use crate::{MySqlDestination, NotApplied, StatementKind, StatementObserver, literal, views};
+use crate::{MySqlDestination, NotApplied, StatementKind, StatementObserver, literal};
 
 /// Maximum number of attempts. With backoff they span over four minutes, enough for a server to restart.
 const MAX_ATTEMPTS: u32 = 60;
@@ -433,5 +434,34 @@ async fn wait_while_running<T>(
             let no_answer = "the server finished the statement, but its answer did not arrive";
             return result.unwrap_or_else(|_| Err(opening::timeout_error(no_answer.to_owned())));
         }
+    }
+}
+
+/// Error code: the account may not name another definer.
+const NO_PRIVILEGE: u32 = 1227;
+
+/// Warning code: the definer does not exist, so every query of the view would fail.
+const NO_DEFINER: u32 = 1449;
+
+impl Connection {
+    /// Runs `sql`. If its definer does not work here, runs the result of [`for_invoker`].
+    pub(super) async fn create_view(&mut self, sql: &str, for_invoker: &str) -> sqlx::Result<u64> {
+        match self.execute_once(sql).await {
+            Err(error) if matches!(server_code(&error), Some(NO_PRIVILEGE | NO_DEFINER)) => {}
+            Err(error) => return Err(error),
+            Ok(rows) => {
+                let warnings = self.fetch_once("SHOW WARNINGS").await?;
+                if !warnings
+                    .iter()
+                    .any(|row| row.try_get_unchecked::<u32, _>(1).is_ok_and(|code| code == NO_DEFINER))
+                {
+                    return Ok(rows);
+                }
+            }
+        }
+        tracing::info!(
+            "the destination does not take the definer of a view: the view runs with the rights of its users"
+        );
+        self.execute_once(for_invoker).await
     }
 }

@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 
 use crate::cache::Cache;
 use crate::catalog::Catalog;
-use crate::{Error, Snapshot, names};
+use crate::{Error, names};
 
 /// The key under which a store remembers the range of each archive that it has written to, by URL.
 const ARCHIVED_RANGES_KEY: &str = "archived-ranges";
@@ -26,7 +26,7 @@ const PAUSE_MILLIS: u64 = 365 * 24 * 3_600_000;
 /// All records of one pump. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct History {
-    store: Store,
+    pub(crate) store: Store,
     pub(crate) index: IndexDirectory,
     pub(crate) archive: Option<Arc<SharedArchive>>,
 }
@@ -69,13 +69,6 @@ impl History {
     /// The index of the store.
     pub fn index(&self) -> &IndexDirectory {
         &self.index
-    }
-
-    /// What the history has now.
-    pub fn snapshot(&self) -> Snapshot {
-        // Read the safe point first. GC moves it after the catalog has the records.
-        let stored_after = self.store.safe_point();
-        Snapshot { history: self.clone(), stored_after, catalog: self.catalog() }
     }
 
     pub(crate) fn catalog(&self) -> Option<Arc<Catalog>> {

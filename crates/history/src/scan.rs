@@ -62,7 +62,7 @@ impl HistoryScan {
         };
         let batch = match &mut part {
             Part::Archived { scan, .. } => {
-                scan.next_batch(max_bytes).map_err(|error| scan.source().evict_if_damaged(error))
+                scan.next_batch(max_bytes).map_err(|error| scan.source().explain(error))
             }
             Part::Stored(scan) => scan.next_batch(max_bytes).map_err(Error::from),
         };
@@ -188,5 +188,25 @@ impl RecordSource for Segments {
 
     fn scan_first_part(&mut self, range: Range) -> Result<Scan, Error> {
         self.open(range, true)
+    }
+}
+
+impl Snapshot {
+    /// Reads the records of `range` that `selection` needs, up to the watermark. `None`: all. With `deletes_damaged`, deletes
+    /// damaged files of the store's index.
+    pub fn scan(self, range: Range, selection: Option<Arc<Selection>>, deletes_damaged: bool) -> HistoryScan {
+        HistoryScan::new(self, range, selection, deletes_damaged)
+    }
+
+    /// Reads the first part of `range`: one segment, or all that is in the store. [`Scan::through`] says where it ends.
+    ///
+    /// # Errors
+    /// When the start of the range is purged, or its segment cannot be read.
+    pub fn scan_first_part(&self, range: Range) -> Result<Scan, Error> {
+        if range.after >= self.stored_after {
+            return Ok(self.history.store().scan(range)?);
+        }
+        let archived = Range { after: range.after, through: range.through.min(self.stored_after) };
+        Segments::new(self, range.after)?.open(archived, false)
     }
 }

@@ -2,13 +2,11 @@
 
 use std::sync::Arc;
 
-use binlog_index::Selection;
-use binlog_storage::{CorruptRange, Scan, VerifyReport};
+use binlog_storage::{CorruptRange, VerifyReport};
 use binlog_types::{CommitTs, Gap, GapReason, Range};
 
 use crate::catalog::Catalog;
-use crate::scan::Segments;
-use crate::{Error, History, HistoryScan};
+use crate::{Error, History};
 
 /// The reason of a gap between the end of the archive and the start of the store.
 pub(crate) const NOT_ARCHIVED: &str = "GC deleted the binlogs before they were archived";
@@ -73,24 +71,6 @@ impl Snapshot {
         })
     }
 
-    /// Reads the records of `range` that `selection` needs, up to the watermark. `None`: all. With `deletes_damaged`, deletes
-    /// damaged files of the store's index.
-    pub fn scan(self, range: Range, selection: Option<Arc<Selection>>, deletes_damaged: bool) -> HistoryScan {
-        HistoryScan::new(self, range, selection, deletes_damaged)
-    }
-
-    /// Reads the first part of `range`: one segment, or all that is in the store. [`Scan::through`] says where it ends.
-    ///
-    /// # Errors
-    /// When the start of the range is purged, or its segment cannot be read.
-    pub fn scan_first_part(&self, range: Range) -> Result<Scan, Error> {
-        if range.after >= self.stored_after {
-            return Ok(self.history.store().scan(range)?);
-        }
-        let archived = Range { after: range.after, through: range.through.min(self.stored_after) };
-        Segments::new(self, range.after)?.open(archived, false)
-    }
-
     /// Reads all segments of the archive, and reports the damaged ones.
     ///
     /// # Errors
@@ -124,5 +104,14 @@ impl Snapshot {
             after = part.through;
         }
         Ok(report)
+    }
+}
+
+impl History {
+    /// What the history has now.
+    pub fn snapshot(&self) -> Snapshot {
+        // Read the safe point first. GC moves it after the catalog has the records.
+        let stored_after = self.store.safe_point();
+        Snapshot { history: self.clone(), stored_after, catalog: self.catalog() }
     }
 }

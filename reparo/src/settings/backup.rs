@@ -3,9 +3,9 @@
 use binlog_bucket::Location;
 use binlog_recovery::{BackupSettings, Error};
 
-use super::invalid;
 use super::output::Env;
 use super::request::{Request, positive};
+use super::values::invalid;
 
 /// Turns the flags into settings.
 ///

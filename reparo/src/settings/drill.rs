@@ -4,9 +4,9 @@ use binlog_database::Destination;
 use binlog_recovery::{DrillSettings, Error};
 use binlog_types::{Ts, parse_retention};
 
-use super::invalid;
 use super::output::Env;
 use super::request::{Request, positive};
+use super::values::invalid;
 
 /// The length of the range, if the user gives neither a length nor a start.
 const DEFAULT_LENGTH: &str = "3h";

@@ -7,7 +7,7 @@ use binlog_recovery::{Error, Masks};
 use binlog_types::set_output_zone;
 use serde::Deserialize;
 
-use super::time_zone;
+use super::values::time_zone;
 use crate::library::IS_CSV_FOR_SPREADSHEETS;
 
 /// Settings for logging and for the output of reports.

@@ -6,7 +6,7 @@ use binlog_bucket::Location;
 use binlog_range::{ClusterAccess, FileDecoding, NamedSources, RunningPumps, Source};
 use binlog_recovery::Error;
 
-use super::{has_path, has_text, invalid, refuse_both};
+use super::values::{has_path, has_text, invalid, refuse_both};
 use crate::flags::{Flags, REGISTRY};
 
 /// The sources that the user has named. They may still contradict each other.

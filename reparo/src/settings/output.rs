@@ -6,7 +6,7 @@ use binlog_cli::HostPort;
 use binlog_database::{Destination, MySqlDestination};
 use binlog_recovery::{ChangeFormat, DestinationSettings, Error, Format};
 
-use super::{has_path, has_text, invalid, refuse_both};
+use super::values::{has_path, has_text, invalid, refuse_both};
 use crate::flags::{DestDb, Flags};
 
 /// Returns the value of an environment variable.

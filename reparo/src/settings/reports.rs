@@ -5,9 +5,9 @@ use binlog_recovery::{
     parse_interval,
 };
 
-use super::invalid;
 use super::output::{Env, Kind};
 use super::request::{Request, positive};
+use super::values::invalid;
 
 pub(super) fn look(request: &Request, env: Env) -> Result<LookSettings, Error> {
     let Request { flags, output, .. } = request;

@@ -9,7 +9,7 @@ use jiff::tz::TimeZone;
 
 use super::origin::Origin;
 use super::output::{Kind, Output};
-use super::{has_path, has_text, invalid, refuse_both, time_zone};
+use super::values::{has_path, has_text, invalid, refuse_both, time_zone};
 use crate::flags::Flags;
 
 /// The flags of one run. Here it no longer matters whether the user wrote a flag's present name or its older one.

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use binlog_formats::backup::DumpForm;
 use binlog_recovery::{DestinationSettings, Error, RestoreSettings};
 
-use super::invalid;
 use super::output::Env;
 use super::request::{Request, bytes};
+use super::values::invalid;
 use crate::flags::{AUTO, Flags};
 
 pub(super) fn settings(request: &Request, env: Env) -> Result<RestoreSettings, Error> {

@@ -6,7 +6,7 @@ use binlog_catalog::sql::backtick;
 use binlog_catalog::{TableFilter, wildcard_pattern};
 use binlog_recovery::{Condition, Error, TransactionId};
 
-use super::invalid;
+use super::values::invalid;
 use crate::flags::{Flags, TableName};
 
 impl Flags {

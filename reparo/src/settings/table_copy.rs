@@ -4,9 +4,9 @@ use binlog_database::Destination;
 use binlog_range::RequiredNames;
 use binlog_recovery::{DestinationSettings, Error, TableCopySettings};
 
-use super::invalid;
 use super::output::{Env, Kind};
 use super::request::Request;
+use super::values::invalid;
 
 /// Turns the flags into settings.
 ///

@@ -3,9 +3,9 @@
 use binlog_recovery::{Error, UndoSettings};
 use binlog_types::CommitTs;
 
-use super::invalid;
 use super::output::{Env, Kind};
 use super::request::Request;
+use super::values::invalid;
 
 /// Turns the flags into settings.
 ///

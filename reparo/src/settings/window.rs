@@ -8,7 +8,7 @@ use binlog_types::Ts;
 use toml::Value;
 
 use super::request::Request;
-use super::{invalid, read};
+use super::values::{invalid, read};
 use crate::flags::Flags;
 
 /// Where the binlogs and the backups are.

@@ -4,12 +4,10 @@ use std::time::Duration;
 
 use binlog_cluster::{NodeState, NodeStatus};
 use binlog_types::{CommitTs, Ts};
-use parking_lot::Mutex;
-use serde::Serialize;
 use tokio::time::sleep;
-use tokio_util::sync::CancellationToken;
 
 use crate::context::SharedContext;
+use crate::membership::drain_status::{DrainResult, DrainStatus, LaggingDrainer};
 use crate::writing::timestamps;
 
 const CHECKPOINT_POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -18,75 +16,6 @@ const TRANSACTION_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// The maximum number of unresolved transactions listed in the status and in the log.
 const MAX_LISTED_TRANSACTIONS: usize = 10;
-
-/// What a closing pump waits for, as `/debug/drain` shows it.
-#[derive(Clone, Debug, Default, PartialEq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct DrainStatus {
-    /// The number of unresolved transactions. `oldest_start_ts` lists the oldest ones.
-    pub(crate) open_transactions: usize,
-    oldest_start_ts: Vec<u64>,
-    /// The commit_ts up to which every drainer must have read. 0 until all transactions have an outcome.
-    until: u64,
-    /// The drainers that have not read up to `until`.
-    pub(crate) drainers: Vec<LaggingDrainer>,
-    /// Why the drainers' checkpoints cannot be read, or that the archive is behind. Otherwise empty.
-    error: String,
-}
-
-impl DrainStatus {
-    /// What keeps the pump from going offline, in words.
-    pub(crate) fn waits_for(&self) -> String {
-        if !self.error.is_empty() {
-            return self.error.clone();
-        }
-        if self.drainers.is_empty() {
-            return format!("the outcomes of its prewrites (unresolved: {})", self.open_transactions);
-        }
-        let names: Vec<&str> = self.drainers.iter().map(|drainer| drainer.node_id.as_str()).collect();
-        format!("drainers that have not read all its binlogs: {}", names.join(", "))
-    }
-}
-
-/// A drainer that has not read all binlogs of this pump.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct LaggingDrainer {
-    node_id: String,
-    state: &'static str,
-    checkpoint: i64,
-    behind_millis: u64,
-}
-
-/// Why the pump no longer waits for drainers.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) enum DrainResult {
-    /// Every drainer has read all binlogs.
-    Complete,
-    /// An operator ended the wait.
-    Forced(DrainStatus),
-    /// `drain-timeout` is over.
-    TimedOut(DrainStatus),
-}
-
-/// Lets other tasks read the drain's status and abort the drain.
-#[derive(Debug, Default)]
-pub(crate) struct DrainControl {
-    /// None while the pump is not closing.
-    status: Mutex<Option<DrainStatus>>,
-    forced: CancellationToken,
-}
-
-impl DrainControl {
-    /// Aborts the drain. If the drain has not started yet, it ends as soon as it starts.
-    pub(crate) fn force(&self) {
-        self.forced.cancel();
-    }
-
-    pub(crate) fn status(&self) -> Option<DrainStatus> {
-        self.status.lock().clone()
-    }
-}
 
 /// Waits until all transactions of this pump have ended and every drainer that is not offline has read them, and the archive has them. Waits at most for `drain-timeout`.
 pub(crate) async fn wait_until_drained(context: &SharedContext) -> DrainResult {

@@ -2,6 +2,7 @@
 
 pub(crate) mod cluster_access;
 pub(crate) mod drain;
+pub(crate) mod drain_status;
 pub(crate) mod known_pumps;
 pub(crate) mod oracle;
 pub(crate) mod registrar;

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_cluster::{EmbeddedCluster, OracleLock};
+use binlog_cluster::OracleLock;
 use binlog_storage::Store;
 use binlog_types::{ClockHandle, Ts};
 use parking_lot::RwLock;
@@ -15,12 +15,8 @@ use tokio::sync::Mutex;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use crate::context::SharedContext;
-
 /// How far the ceiling is set ahead of the last timestamp when it is raised.
 const CEILING_STEP_MS: u64 = 3_000;
-/// How often a pump checks whether it has to take over the oracle.
-const TAKEOVER_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a stopping pump waits for a timestamp from a remote oracle. The pump can stop without the timestamp.
 const STOP_TIME_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -96,31 +92,6 @@ impl TimeSource {
     /// Releases the oracle, so that another pump can run it.
     pub(crate) fn stop_oracle(&self) {
         *self.embedded.write() = None;
-    }
-}
-
-/// Takes over the embedded cluster's oracle when the pump that ran it is gone. Runs until this pump stops.
-pub(crate) async fn take_over_oracle(context: SharedContext, cluster: EmbeddedCluster) {
-    loop {
-        tokio::select! {
-            () = context.stop.cancelled() => return,
-            () = tokio::time::sleep(TAKEOVER_INTERVAL) => {}
-        }
-        if context.time.embedded().is_some() {
-            continue;
-        }
-        let (id, host, cluster) =
-            (context.node.id().clone(), context.node.host().to_owned(), cluster.clone());
-        match tokio::task::spawn_blocking(move || cluster.claim_oracle(&id, &host)).await {
-            Ok(Ok(Some(oracle_lock))) => {
-                tracing::info!(above = %oracle_lock.ceiling(), "this pump now gives out the cluster's timestamps");
-                context.time.start_oracle(oracle_lock, &context.store, &context.clock);
-            }
-            Ok(Ok(None)) | Err(_) => {}
-            Ok(Err(error)) => {
-                tracing::warn!(%error, "cannot check whether another pump gives out the cluster's timestamps; trying again")
-            }
-        }
     }
 }
 

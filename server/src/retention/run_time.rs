@@ -10,11 +10,8 @@ use std::time::Duration;
 use binlog_storage::Store;
 use binlog_types::{CommitTs, Range, Ts};
 
-use crate::context::SharedContext;
-use crate::error::Error;
-
 /// The metadata key under which the store keeps the skipped intervals.
-const SKIPPED_TIME_META: &str = "skipped-time";
+pub(crate) const SKIPPED_TIME_META: &str = "skipped-time";
 /// Shorter intervals are not skipped: clocks are never exactly equal, and pumps restart.
 const MIN_SKIPPED_MILLIS: u64 = 60_000;
 
@@ -24,7 +21,7 @@ pub(crate) struct RunTime {
     /// The last timestamp of the oracle, and the monotonic time at which it was fetched.
     last_fetched: Option<(Ts, Duration)>,
     /// The intervals that do not count, in ascending order.
-    skipped: Vec<Range>,
+    pub(crate) skipped: Vec<Range>,
 }
 
 impl RunTime {
@@ -36,7 +33,7 @@ impl RunTime {
     }
 
     /// Records that the oracle's time is `ts` at the monotonic time `now`. Returns the interval to skip, if time has jumped since the last call.
-    fn record(&mut self, ts: Ts, now: Duration) -> Option<Range> {
+    pub(crate) fn record(&mut self, ts: Ts, now: Duration) -> Option<Range> {
         let (last_ts, last_fetched_at) = self.last_fetched.unwrap_or((ts, now));
         if ts < last_ts {
             // A newer timestamp was recorded first, so ignore this one.
@@ -79,7 +76,7 @@ impl RunTime {
         end
     }
 
-    fn encode_skipped(&self) -> Vec<u8> {
+    pub(crate) fn encode_skipped(&self) -> Vec<u8> {
         let ends = self.skipped.iter().flat_map(|range| [range.after, range.through]);
         ends.flat_map(|end| end.raw().to_be_bytes()).collect()
     }
@@ -94,30 +91,6 @@ fn decode_ranges(bytes: &[u8]) -> Vec<Range> {
         .iter()
         .map(|[after, through]| Range { after: end(*after), through: end(*through) })
         .collect()
-}
-
-/// Records a timestamp of the oracle. Call this before the store receives the timestamp: the watermark must not pass a jump that is not recorded.
-pub(crate) async fn record_timestamp(context: &SharedContext, ts: Ts) {
-    let bytes = {
-        let mut run_time = context.run_time.lock();
-        let Some(skipped) = run_time.record(ts, context.clock.monotonic()) else { return };
-        let seconds = (skipped.through.ts().physical() - skipped.after.ts().physical()) / 1000;
-        tracing::info!(
-            from = %skipped.after, to = %skipped.through, seconds,
-            "time has passed in which this pump did not run, or a clock has jumped; GC does not count that time as age of the binlogs"
-        );
-        // GC has deleted everything below the safe point, so forget the intervals there.
-        let safe_point = context.history.safe_point();
-        run_time.skipped.retain(|skipped| skipped.through > safe_point);
-        run_time.encode_skipped()
-    };
-    let store = context.store.clone();
-    let written = tokio::task::spawn_blocking(move || store.put_meta(SKIPPED_TIME_META, &bytes)).await;
-    if let Ok(Err(error)) =
-        written.map(|written| written.map_err(Error::store("record the time that does not count as age")))
-    {
-        tracing::error!(%error, "after a restart, GC may delete binlogs too early");
-    }
 }
 
 #[cfg(test)]

@@ -4,11 +4,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_types::CommitTs;
+use binlog_cluster::EmbeddedCluster;
+use binlog_types::{CommitTs, Ts};
 use tokio::sync::Notify;
 
 use crate::context::SharedContext;
-use crate::retention::run_time;
+use crate::error::Error;
+use crate::retention::run_time::SKIPPED_TIME_META;
 
 /// The longest time between two timestamps in an embedded cluster. It is short, because local timestamps are cheap, and
 /// readers of several pumps wait for the slowest pump.
@@ -40,7 +42,7 @@ pub(crate) async fn run(context: SharedContext) {
 pub(crate) async fn offer(context: &SharedContext) -> Option<CommitTs> {
     match context.time.now().await {
         Ok(ts) => {
-            run_time::record_timestamp(context, ts).await;
+            record_timestamp(context, ts).await;
             let ts = CommitTs::from(ts);
             context.store.offer_ts(ts);
             Some(ts)
@@ -49,5 +51,57 @@ pub(crate) async fn offer(context: &SharedContext) -> Option<CommitTs> {
             tracing::warn!(%error, "cannot get a new timestamp; until then, drainers receive no new binlogs");
             None
         }
+    }
+}
+
+/// How often a pump checks whether it has to take over the oracle.
+const TAKEOVER_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Takes over the embedded cluster's oracle when the pump that ran it is gone. Runs until this pump stops.
+pub(crate) async fn take_over_oracle(context: SharedContext, cluster: EmbeddedCluster) {
+    loop {
+        tokio::select! {
+            () = context.stop.cancelled() => return,
+            () = tokio::time::sleep(TAKEOVER_INTERVAL) => {}
+        }
+        if context.time.embedded().is_some() {
+            continue;
+        }
+        let (id, host, cluster) =
+            (context.node.id().clone(), context.node.host().to_owned(), cluster.clone());
+        match tokio::task::spawn_blocking(move || cluster.claim_oracle(&id, &host)).await {
+            Ok(Ok(Some(oracle_lock))) => {
+                tracing::info!(above = %oracle_lock.ceiling(), "this pump now gives out the cluster's timestamps");
+                context.time.start_oracle(oracle_lock, &context.store, &context.clock);
+            }
+            Ok(Ok(None)) | Err(_) => {}
+            Ok(Err(error)) => {
+                tracing::warn!(%error, "cannot check whether another pump gives out the cluster's timestamps; trying again")
+            }
+        }
+    }
+}
+
+/// Records a timestamp of the oracle. Call this before the store receives the timestamp: the watermark must not pass a jump that is not recorded.
+pub(crate) async fn record_timestamp(context: &SharedContext, ts: Ts) {
+    let bytes = {
+        let mut run_time = context.run_time.lock();
+        let Some(skipped) = run_time.record(ts, context.clock.monotonic()) else { return };
+        let seconds = (skipped.through.ts().physical() - skipped.after.ts().physical()) / 1000;
+        tracing::info!(
+            from = %skipped.after, to = %skipped.through, seconds,
+            "time has passed in which this pump did not run, or a clock has jumped; GC does not count that time as age of the binlogs"
+        );
+        // GC has deleted everything below the safe point, so forget the intervals there.
+        let safe_point = context.history.safe_point();
+        run_time.skipped.retain(|skipped| skipped.through > safe_point);
+        run_time.encode_skipped()
+    };
+    let store = context.store.clone();
+    let written = tokio::task::spawn_blocking(move || store.put_meta(SKIPPED_TIME_META, &bytes)).await;
+    if let Ok(Err(error)) =
+        written.map(|written| written.map_err(Error::store("record the time that does not count as age")))
+    {
+        tracing::error!(%error, "after a restart, GC may delete binlogs too early");
     }
 }

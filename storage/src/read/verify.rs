@@ -2,14 +2,13 @@
 
 use binlog_types::{CommitTs, Gap, Range};
 
-use crate::Error;
 use crate::format::keys::{LogKey, PendingKey, SchemaKey};
 use crate::format::{checked, packed, record};
 use crate::read::recovered_records::RecoveredRecords;
 use crate::record::CorruptRange;
 use crate::rocks::{Cf, Cursor, Db, ReadPattern};
-use crate::schema;
 use crate::shared::Shared;
+use crate::{Error, schema};
 
 /// The result of [`Store::verify`](crate::Store::verify).
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,7 +3,8 @@
 use rocksdb::properties;
 use rocksdb::statistics::Ticker;
 
-use super::{Cf, Db};
+use super::Db;
+use super::column_family::Cf;
 
 const TICKERS: [(&str, Ticker); 9] = [
     ("rocksdb_wal_bytes", Ticker::WalFileBytes),

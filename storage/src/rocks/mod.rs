@@ -1,5 +1,6 @@
 //! Wraps RocksDB for the store. Only this folder uses the `rocksdb` crate.
 
+mod column_family;
 mod cursor;
 mod error;
 mod flaw;
@@ -19,44 +20,14 @@ use rocksdb::{ColumnFamily, DB, FlushOptions, Options, WriteBatch, WriteOptions}
 use tempfile::TempDir;
 
 use crate::Error;
-pub(crate) use cursor::{Cursor, OwnedEntry, ReadPattern};
 use error::db_error;
 use flaw::Flaw;
+
+pub(crate) use column_family::Cf;
+pub(crate) use cursor::{Cursor, OwnedEntry, ReadPattern};
 pub(crate) use read_only::DamageReport;
 pub(crate) use settings::DbSettings;
 pub(crate) use sorted_file::write_sorted_file;
-
-/// A column family. The module `format` describes the entries of each.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(u8)]
-pub(crate) enum Cf {
-    Bundle,
-    Pending,
-    Commit,
-    Log,
-    Schema,
-    Meta,
-    /// [`Batch::put`] writes each entry of `meta` here, too. Without these few entries, no record can be read.
-    MetaCopy,
-}
-
-impl Cf {
-    pub(crate) const ALL: [Cf; 7] =
-        [Cf::Bundle, Cf::Pending, Cf::Commit, Cf::Log, Cf::Schema, Cf::Meta, Cf::MetaCopy];
-
-    pub(crate) const fn name(self) -> &'static str {
-        match self {
-            Cf::Bundle => "bundle",
-            Cf::Pending => "pending",
-            Cf::Commit => "commit",
-            Cf::Log => "log",
-            Cf::Schema => "schema",
-            Cf::Meta => "meta",
-            // Each database has this column family, so the copy needs no new format.
-            Cf::MetaCopy => "default",
-        }
-    }
-}
 
 /// Which failures a write survives once the call has returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,9 +4,10 @@ use std::path::Path;
 
 use rocksdb::{DB, Options};
 
+use super::column_family::Cf;
 use super::error::db_error;
 use super::flaw::{self, FlawKind};
-use super::{Cf, Db, DbSettings, ReadPattern, find_flaws};
+use super::{Db, DbSettings, ReadPattern, find_flaws};
 use crate::Error;
 
 /// What [`Db::open_read_only`] has found.

@@ -9,7 +9,7 @@ use rocksdb::{
     BlockBasedOptions, Cache, CompactionDecision, DBCompressionType, DBRecoveryMode, LogLevel, Options,
 };
 
-use super::Cf;
+use super::column_family::Cf;
 use crate::format::keys::LogKey;
 
 /// RocksDB's default, which zstd ignores.

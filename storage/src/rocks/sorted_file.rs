@@ -4,8 +4,9 @@ use std::path::Path;
 
 use rocksdb::{IngestExternalFileOptions, SstFileWriter};
 
+use super::column_family::Cf;
 use super::error::db_error;
-use super::{Cf, Db, DbSettings, trailer};
+use super::{Db, DbSettings, trailer};
 use crate::Error;
 
 /// Appends an entry. Its key must be above all earlier ones.

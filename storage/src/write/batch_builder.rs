@@ -10,11 +10,11 @@ use crate::format::location::{MarkerLocation, PrewriteLocation};
 use crate::format::marker::{self, MarkerKind};
 use crate::format::packed::Compressor;
 use crate::format::record::{self, Header};
-use crate::pairing::Pairing;
 use crate::pairing::actions::{
     CommitAction, LostOutcomeAction, OldCommitAction, PrewriteAction, RollbackAction,
 };
-use crate::pairing::record::{self as pairing_record, PrewriteInfo};
+use crate::pairing::record::PrewriteInfo;
+use crate::pairing::{Pairing, record as pairing_record};
 use crate::rocks::{Batch, Cf, Db};
 use crate::shared::Shared;
 use crate::write::bundles;

@@ -14,9 +14,8 @@ use crate::format::location::{MarkerLocation, PrewriteLocation};
 use crate::format::marker::{self, MarkerKind};
 use crate::format::record::{self, Header};
 use crate::pairing::record::{FinishedRecord, PrewriteInfo, RecordKind};
-use crate::rocks::{Batch, Cf, Db, Durability};
-
 use crate::read::prewrite_reader::{self, PrewriteReader};
+use crate::rocks::{Batch, Cf, Db, Durability};
 
 /// The prewrite and the marker of a transaction, which can be deleted after the next flush of `log`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

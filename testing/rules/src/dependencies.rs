@@ -16,6 +16,7 @@ const FORBIDDEN: &[(&str, &[&str], &str)] = &[
     ("binlog-storage", &["tonic", "sqlx", "clap"], "the engine knows neither the network, SQL nor flags"),
     ("binlog-types", &["tokio", "prost"], "the types do no I/O"),
     ("binlog-sink", &["rocksdb", "clap"], "the drainer links the sink"),
+    ("binlog-snapshot", &["rocksdb"], "the drainer must be able to copy tables"),
     ("binlog-pull", &["rocksdb", "clap"], "the drainer links the reader of pumps"),
 ];
 

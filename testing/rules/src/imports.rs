@@ -42,7 +42,16 @@ fn files(folder: &str, sources: &[Source]) -> Files {
 }
 
 fn parse(text: &str) -> File {
-    let without_tests = text.split("#[cfg(test)]\nmod ").next().unwrap_or_default();
+    // The tests stand at the end of a file, in a module with a body.
+    let has_body =
+        |rest: &str| rest.lines().nth(1).is_some_and(|line| line.contains("mod ") && line.ends_with('{'));
+    let tests = text
+        .match_indices(
+            "#[cfg(test)]
+",
+        )
+        .find(|(at, _)| has_body(&text[*at..]));
+    let without_tests = tests.map_or(text, |(at, _)| &text[..at]);
     let mut file = File::default();
     let mut statement = String::new();
     for line in without_tests.lines() {

@@ -7,12 +7,14 @@ pub(crate) mod keys;
 mod listener;
 mod oracle;
 mod pd;
+mod playback;
 mod regions;
+mod state;
 mod tikv;
 mod txns;
 mod versioned_map;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, TcpListener};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -33,9 +35,11 @@ use tokio::sync::oneshot;
 use tokio_rustls::rustls::ServerConfig;
 use tonic::service::Routes;
 
+use crate::fake_cluster::state::{Advertised, Lock, State};
+use crate::{Authority, Etcd, fixtures};
+
 pub use self::regions::RegionFault;
 pub use self::txns::Outcome;
-use crate::{Authority, Etcd, fixtures};
 
 /// A fake cluster that speaks the real protocols. It runs in its own threads, and ends when this value is
 /// dropped.
@@ -89,65 +93,6 @@ impl Drop for Member {
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
-    }
-}
-
-#[derive(Debug)]
-struct State {
-    url: String,
-    cluster_id: ClusterId,
-    oracle: oracle::Oracle,
-    map: Mutex<versioned_map::VersionedMap>,
-    regions: Mutex<regions::Regions>,
-    txns: Mutex<txns::Txns>,
-    locks: Mutex<BTreeMap<Bytes, Lock>>,
-    /// The safe point of each service, and its TTL in seconds. They do not expire.
-    safe_points: Mutex<BTreeMap<String, (Ts, i64)>>,
-    gc_safe_point: AtomicU64,
-    /// See [`FakeCluster::advertise`].
-    advertised: Mutex<Option<pd::Advertised>>,
-    other_members: Mutex<Vec<String>>,
-    /// The client URL of the PD leader. Other members refuse requests.
-    leader: Mutex<String>,
-    faults: Mutex<Faults>,
-    calls: Mutex<BTreeMap<&'static str, u64>>,
-    /// Requests that read or write etcd's keys: method and message.
-    etcd_requests: Mutex<Vec<(String, Bytes)>>,
-    /// See [`FakeCluster::answer_as_unistore`].
-    unistore: AtomicBool,
-    /// None: the stores have no change feed.
-    feed: Mutex<Option<feed::Feed>>,
-}
-
-impl State {
-    fn count(&self, method: &'static str) {
-        *self.calls.lock().entry(method).or_default() += 1;
-    }
-}
-
-#[derive(Debug)]
-struct Lock {
-    start_ts: StartTs,
-    /// The lock disappears after this many reads; `None`: never.
-    reads: Option<u32>,
-}
-
-#[derive(Debug, Default)]
-struct Faults {
-    pd: u32,
-    regions: VecDeque<RegionFault>,
-    delays: VecDeque<Duration>,
-}
-
-impl Faults {
-    fn take_pd(&mut self) -> bool {
-        let fails = self.pd > 0;
-        self.pd -= u32::from(fails);
-        fails
-    }
-
-    fn take_region(&mut self) -> (Option<RegionFault>, Option<Duration>) {
-        (self.regions.pop_front(), self.delays.pop_front())
     }
 }
 
@@ -451,4 +396,11 @@ async fn serve(
         .fallback(move |request| proxy.clone().pass(request));
     let listener = listener::Listener::new(listener, tls).expect("a listener for the fake cluster");
     axum::serve(listener, router).await.expect("the fake cluster serves");
+}
+
+impl FakeCluster {
+    /// Makes PD name these URLs for its first member and for TiKV, for clients that come through a relay.
+    pub fn advertise(&self, pd: &str, tikv: &str) {
+        *self.state.advertised.lock() = Some(Advertised { pd: pd.to_owned(), tikv: tikv.to_owned() });
+    }
 }

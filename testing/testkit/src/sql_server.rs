@@ -11,9 +11,10 @@ use std::time::Duration;
 use anyhow::Context as _;
 use tempfile::TempDir;
 
-pub(crate) use self::kind::cache;
-pub use self::kind::{Mariadb, Mysql, ServerKind};
 use crate::{Process, SqlClient, free_port};
+
+pub use self::kind::ServerKind;
+pub(crate) use self::kind::cache;
 
 /// A real server with its own data directory. Connect as `root` without a password. It ends when this value
 /// is dropped.
@@ -137,6 +138,60 @@ fn launch(kind: ServerKind, port: u16, args: &[String]) -> anyhow::Result<Proces
     process.wait_for_output("ready for connections", Duration::from_secs(60))?;
     process.wait_for_port(port, Duration::from_secs(5))?;
     Ok(process)
+}
+
+/// Starts MariaDB servers.
+#[derive(Debug)]
+pub enum Mariadb {}
+
+impl Mariadb {
+    /// Starts a server. The programs `mariadbd`, `mariadb-install-db` and `mariadb` must be installed.
+    ///
+    /// # Errors
+    /// When the server does not start.
+    pub fn start() -> anyhow::Result<SqlServer> {
+        Self::start_with(&[])
+    }
+
+    /// Starts a server with additional options.
+    ///
+    /// # Errors
+    /// When the server does not start.
+    pub fn start_with(options: &[&str]) -> anyhow::Result<SqlServer> {
+        ServerKind::Mariadb.start(options)
+    }
+}
+
+/// Starts MySQL servers.
+#[derive(Debug)]
+pub enum Mysql {}
+
+impl Mysql {
+    /// Starts a server. `./dev setup test` installs it.
+    ///
+    /// # Errors
+    /// When the server does not start.
+    pub fn start() -> anyhow::Result<SqlServer> {
+        Self::start_with(&[])
+    }
+
+    /// Starts a server with additional options.
+    ///
+    /// # Errors
+    /// When the server does not start.
+    pub fn start_with(options: &[&str]) -> anyhow::Result<SqlServer> {
+        ServerKind::Mysql.start(options)
+    }
+}
+
+impl ServerKind {
+    /// Starts a server with these options.
+    ///
+    /// # Errors
+    /// When the server does not start.
+    pub fn start(self, options: &[&str]) -> anyhow::Result<SqlServer> {
+        SqlServer::start(self, options)
+    }
 }
 
 #[cfg(test)]

@@ -9,31 +9,16 @@
 
 mod compare;
 mod nodes;
+mod options;
 mod paths;
 mod steps;
 
-use std::path::PathBuf;
-
 use anyhow::anyhow;
-use serde::Deserialize;
 
 use nodes::Nodes;
 use paths::PlaygroundPaths;
 
-/// The options of `tools playground`.
-#[derive(Clone, Debug, Deserialize)]
-pub struct PlaygroundOptions {
-    /// The directory for all files. `None`: a new temporary directory.
-    pub dir: Option<PathBuf>,
-    /// How long the workload runs, in seconds.
-    pub seconds: u64,
-    /// Concurrent connections of the workload.
-    pub sessions: usize,
-    /// The seed of the workload.
-    pub seed: u64,
-    /// Leaves the pumps and the drainer running, and starts the console.
-    pub keep: bool,
-}
+pub use self::options::PlaygroundOptions;
 
 /// Plays the demo, and stops all its programs at the end, also after an error or a signal.
 ///

@@ -9,12 +9,6 @@ use crate::ddl_text::renames;
 use crate::meta::{Job, job_type, partition_ids};
 use crate::{Table, TableKind};
 
-pub(super) fn needs_history(job: &Job) -> bool {
-    use job_type::*;
-    job.effective
-        && matches!(job.job_type, EXCHANGE_TABLE_PARTITION | RECOVER_SCHEMA | RENAME_TABLES | CREATE_VIEW)
-}
-
 impl SchemaHistory {
     /// Derives the missing tables of each pending job, oldest first, as far as the history is complete.
     pub(super) fn derive(&mut self) {

@@ -6,16 +6,9 @@ use binlog_proto::store::{ObjectKind, SchemaObject};
 use binlog_types::{JobId, SchemaVersion, TableId};
 
 use super::SchemaHistory;
+use crate::history::EarlyJob;
 use crate::meta::{Job, job_in_effect, job_type, parse_table};
 use crate::{Error, Table};
-
-/// A job as it was when statements first saw its result.
-#[derive(Clone, Debug)]
-pub(crate) struct EarlyJob {
-    /// Its version is the first one that has the result.
-    pub(crate) job: Arc<Job>,
-    pub(crate) table: Arc<Table>,
-}
 
 impl SchemaHistory {
     /// Adds the job that a list of enforced indexes is marked with, if any.

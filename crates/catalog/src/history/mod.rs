@@ -13,7 +13,6 @@ use bytes::Bytes;
 
 use crate::meta::{Job, job_type, parse_database, parse_table, partition_ids};
 use crate::{Database, Error, Table};
-pub(crate) use early_jobs::EarlyJob;
 use enforced_indexes::EnforcedHistory;
 
 /// One version of an object.
@@ -112,7 +111,7 @@ impl SchemaHistory {
         }
         let job = Arc::new(job);
         self.jobs.insert(JobId(job.id), Arc::clone(&job));
-        if derive::needs_history(&job) {
+        if needs_history(&job) {
             self.jobs_to_derive.push(job);
             self.jobs_to_derive.sort_by_key(|job| job.version);
         }
@@ -458,6 +457,20 @@ fn insert_version<T: SameContent + std::fmt::Debug>(
         known.finished_ts = new.finished_ts;
     }
     Ok(())
+}
+
+fn needs_history(job: &Job) -> bool {
+    use job_type::*;
+    job.effective
+        && matches!(job.job_type, EXCHANGE_TABLE_PARTITION | RECOVER_SCHEMA | RENAME_TABLES | CREATE_VIEW)
+}
+
+/// A job as it was when statements first saw its result.
+#[derive(Clone, Debug)]
+pub(crate) struct EarlyJob {
+    /// Its version is the first one that has the result.
+    pub(crate) job: Arc<Job>,
+    pub(crate) table: Arc<Table>,
 }
 
 #[cfg(test)]

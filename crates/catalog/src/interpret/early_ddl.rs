@@ -4,7 +4,6 @@
 //! new shape, or lie in the range of the dropped partition. The [`Interpreter`] returns the whole DDL before the first
 //! such row, and nothing for the DDL's own record.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 
 use binlog_types::{CommitTs, DoubtCause, JobId, SchemaVersion, StartTs, TableId};
@@ -14,19 +13,6 @@ use super::remarks::doubt_about;
 use crate::history::EarlyJob;
 use crate::meta::{Job, job_type};
 use crate::{Ddl, Error, SchemaChange, TableRef, comment_tidb_clauses};
-
-/// What the interpreter knows of the jobs that take effect early.
-#[derive(Debug, Default)]
-pub(super) struct EarlyDdls {
-    /// The stream begins after this commit_ts. `None`: every DDL stays at its record.
-    pub(super) after: Option<CommitTs>,
-    /// The next commit_ts at which the reader ends or skips a record.
-    next_stop: Option<CommitTs>,
-    /// The jobs that need no further decision.
-    decided: HashSet<JobId>,
-    /// The jobs that were returned, and whose records are still to come.
-    pub(super) moved: HashSet<JobId>,
-}
 
 impl Interpreter {
     /// Lets DDLs move to where they took effect, in a stream that begins after `after`. Such a DDL arrives as

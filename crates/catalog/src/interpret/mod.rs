@@ -9,8 +9,11 @@ mod ddl;
 mod early_ddl;
 mod early_index_drop;
 mod large;
+mod lost_rows;
+mod notices;
 mod partition_writes;
 mod payload;
+mod plans;
 mod remarks;
 mod rows;
 mod session_names;
@@ -19,22 +22,23 @@ mod table_selection;
 
 use std::collections::HashSet;
 
+use binlog_proto::PrewriteBody;
 use binlog_proto::binlog::PrewriteValue;
-use binlog_proto::{PrewriteBody, store::SchemaObject};
+use binlog_proto::store::SchemaObject;
 use binlog_types::{CommitTs, Doubt, DoubtCause, JobId, SchemaVersion, StartTs, TableId};
 use prost::Message as _;
 
 use crate::ddl_text::is_setval;
 use crate::meta::{Job, Notice, job_type};
 use crate::{Chunk, Ddl, Error, Event, SchemaHistory, TableRef, Transaction};
-use early_ddl::EarlyDdls;
-pub use large::{InterpretedLarge, LargeTransaction};
 use partition_writes::PartitionWrites;
-pub use payload::PayloadReader;
-pub use remarks::{Remarks, SequenceValue, doubt_about};
-use rows::Plans;
+use plans::Plans;
 use state::{RemovedTable, State};
 use table_selection::TableSelection;
+
+pub use large::{InterpretedLarge, LargeTransaction};
+pub use payload::PayloadReader;
+pub use remarks::{Remarks, SequenceValue, doubt_about};
 
 /// The schema from which an interpreter starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -456,5 +460,19 @@ mod early_index_drop_tests;
 mod large_tests;
 #[cfg(test)]
 mod remarks_tests;
+
+/// What the interpreter knows of the jobs that take effect early.
+#[derive(Debug, Default)]
+struct EarlyDdls {
+    /// The stream begins after this commit_ts. `None`: every DDL stays at its record.
+    pub(super) after: Option<CommitTs>,
+    /// The next commit_ts at which the reader ends or skips a record.
+    next_stop: Option<CommitTs>,
+    /// The jobs that need no further decision.
+    decided: HashSet<JobId>,
+    /// The jobs that were returned, and whose records are still to come.
+    pub(super) moved: HashSet<JobId>,
+}
+
 #[cfg(test)]
 mod tests;

@@ -1,6 +1,5 @@
 //! Decodes the rows of a record.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use binlog_proto::binlog::{MutationType, PrewriteValue, TableMutation};
@@ -9,50 +8,9 @@ use binlog_types::{CommitTs, DoubtCause, SchemaVersion, TableId};
 use super::Interpreter;
 use super::remarks::doubt_about;
 use super::state::RemovedTable;
-use crate::meta::{MAX_GLOBAL_ID, job_type};
-use crate::row::{LostPartitions, Plan};
-use crate::{ChangeKind, Error, RowChange, SchemaHistory, Table, TableRef};
-
-/// The plans for decoding rows, by table id. A table has one for each schema version that is still in use.
-#[derive(Debug, Default)]
-pub(super) struct Plans {
-    by_table: HashMap<TableId, Vec<Arc<Plan>>>,
-    pub(super) has_virtual_values: bool,
-}
-
-const PLANS_PER_TABLE: usize = 8;
-
-impl Plans {
-    pub(super) fn retain(&mut self, keep: impl Fn(TableId) -> bool) {
-        self.by_table.retain(|id, _| keep(*id));
-    }
-
-    fn get(
-        &mut self,
-        id: TableId,
-        source: Arc<Table>,
-        target: &Arc<Table>,
-        history: &SchemaHistory,
-    ) -> Result<Arc<Plan>, Error> {
-        let plans = self.by_table.entry(id).or_default();
-        let known = plans.iter().find(|p| Arc::ptr_eq(&p.source, &source) && Arc::ptr_eq(&p.target, target));
-        if let Some(plan) = known {
-            return Ok(Arc::clone(plan));
-        }
-        let loss = history.partition_loss(&source, target);
-        let mut plan = Plan::new(source, Arc::clone(target))?;
-        // After an exchange, late rows belong to the other table.
-        let is_dropped = loss.is_some_and(|kind| kind != job_type::EXCHANGE_TABLE_PARTITION);
-        plan.lost_partitions = is_dropped.then(|| LostPartitions::new(&plan.source, target)).flatten();
-        plan.is_doubtful = loss.is_some() && plan.lost_partitions.is_none();
-        let plan = Arc::new(if self.has_virtual_values { plan.with_virtual_values() } else { plan });
-        if plans.len() >= PLANS_PER_TABLE {
-            plans.remove(0);
-        }
-        plans.push(Arc::clone(&plan));
-        Ok(plan)
-    }
-}
+use crate::meta::MAX_GLOBAL_ID;
+use crate::row::Plan;
+use crate::{ChangeKind, Error, RowChange, TableRef};
 
 impl Interpreter {
     pub(super) fn row_changes(

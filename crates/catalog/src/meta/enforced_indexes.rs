@@ -13,7 +13,7 @@ use serde_json::Value;
 use super::job_type;
 use super::json_keys::field;
 use super::parse::{canonical_json, parse_table};
-use crate::{Error, Index};
+use crate::{Error, Index, Table};
 
 /// The unique indexes of a table that TiDB still enforces.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,7 +65,7 @@ pub fn enforced_indexes_object(table: &SchemaObject) -> Result<SchemaObject, Err
 }
 
 /// The TableInfo JSON without the given indexes.
-pub(crate) fn without_indexes(json: &Bytes, ids: &[i64]) -> Bytes {
+fn without_indexes(json: &Bytes, ids: &[i64]) -> Bytes {
     let Ok(Value::Object(mut table)) = serde_json::from_slice(json) else { return json.clone() };
     let id = |index: &Value| field(index.as_object()?, "id")?.as_i64();
     let lists = table.iter_mut().filter(|(name, _)| name.eq_ignore_ascii_case("index_info"));
@@ -73,6 +73,15 @@ pub(crate) fn without_indexes(json: &Bytes, ids: &[i64]) -> Bytes {
         indexes.retain(|index| id(index).is_none_or(|id| !ids.contains(&id)));
     }
     canonical_json(&Value::Object(table))
+}
+
+impl Table {
+    /// The table without the given indexes, as of `version`.
+    pub(crate) fn without_indexes(&self, ids: &[i64], version: SchemaVersion) -> Table {
+        let mut table = Table { version, json: without_indexes(&self.json, ids), ..self.clone() };
+        table.indexes.retain(|index| !ids.contains(&index.id));
+        table
+    }
 }
 
 #[cfg(test)]

@@ -10,8 +10,6 @@ use super::parse::canonical_json;
 use crate::row::stored_bytes;
 use crate::{Error, TableFilter};
 
-/// The id of `mysql.tidb_ddl_job`.
-pub const JOB_TABLE_ID: i64 = (1 << 48) - 2;
 /// The id of its column `job_meta`.
 const JOB_COLUMN_ID: i64 = 5;
 /// Values of [`JobStep::schema_state`].

@@ -51,7 +51,7 @@ pub fn job_history_range() -> (Bytes, Bytes) {
 
 /// The range `[start, end)` of the rows of `mysql.tidb_ddl_job`, which has the running DDL jobs since TiDB 6.2.
 pub fn running_jobs_range() -> (Bytes, Bytes) {
-    let id = (super::JOB_TABLE_ID as u64 ^ 1 << 63).to_be_bytes();
+    let id = (JOB_TABLE_ID as u64 ^ 1 << 63).to_be_bytes();
     let key = |separator: &[u8]| [b"t", id.as_slice(), separator].concat().into();
     (key(b"_r"), key(b"_s"))
 }
@@ -145,6 +145,9 @@ impl MetaKey {
 pub(super) fn is_object_key(key: &[u8]) -> bool {
     matches!(MetaKey::parse(key), Some(MetaKey::Database(_) | MetaKey::Table { .. }))
 }
+
+/// The id of `mysql.tidb_ddl_job`.
+pub const JOB_TABLE_ID: i64 = (1 << 48) - 2;
 
 #[cfg(test)]
 mod tests {

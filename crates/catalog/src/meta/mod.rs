@@ -17,10 +17,11 @@ mod write;
 pub use diff::{SchemaDiff, parse_diff};
 pub(crate) use early_job::job_in_effect;
 pub use early_job::may_be_in_effect;
-pub(crate) use enforced_indexes::{EnforcedIndexes, without_indexes};
+pub(crate) use enforced_indexes::EnforcedIndexes;
 pub use enforced_indexes::{enforced_indexes_object, may_drop_unique_index};
 pub use job::{Job, objects_of_job, unreadable_job};
-pub use job_row::{JOB_TABLE_ID, JobStep, with_finished_ts};
+pub use job_row::{JobStep, with_finished_ts};
+pub use keys::JOB_TABLE_ID;
 pub use keys::{
     MetaKey, database_key, databases_range, diff_key, job_history_range, job_key, job_of_key,
     running_jobs_range, schema_version_key, sequence_of_key, table_key, tables_range,

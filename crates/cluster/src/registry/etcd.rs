@@ -18,7 +18,8 @@ use serde::de::DeserializeOwned;
 use tokio::time::{Instant, timeout};
 use tonic::Code;
 
-use super::{LeaseHolder, Listing, name_lease};
+use super::lease_holder::LEASE_FOLDER;
+use super::{LeaseHolder, Listing};
 use crate::attempts::Attempts;
 use crate::endpoint::{CONNECT_TIMEOUT, normalize_url, normalize_urls};
 use crate::error::status_text;
@@ -217,7 +218,7 @@ impl Etcd {
         holder: &LeaseHolder,
         ttl: Duration,
     ) -> Result<i64, Error> {
-        let key = format!("{KEY_PREFIX}/{}/{}/{}", name_lease::LEASE_FOLDER, kind.folder(), holder.node_id);
+        let key = format!("{KEY_PREFIX}/{}/{}/{}", LEASE_FOLDER, kind.folder(), holder.node_id);
         let value = serde_json::to_vec(holder).map_err(Error::invalid_entry(&key))?;
         let seconds = i64::try_from(ttl.as_secs()).unwrap_or(i64::MAX).max(1);
         for _ in 0..MAX_WRITE_ATTEMPTS {
@@ -280,7 +281,7 @@ impl Etcd {
     }
 
     pub(super) async fn live_nodes(&self, kind: NodeKind) -> Result<Vec<LeaseHolder>, Error> {
-        let prefix = format!("{KEY_PREFIX}/{}/{}/", name_lease::LEASE_FOLDER, kind.folder());
+        let prefix = format!("{KEY_PREFIX}/{}/{}/", LEASE_FOLDER, kind.folder());
         let response = self
             .call("list", |mut client| {
                 let prefix = prefix.clone();

@@ -23,7 +23,8 @@ pub use failure::{Cause, Failure};
 pub use finding::{Finding, Severity};
 pub use http::{HttpClient, Reply};
 pub use report::Report;
-pub use restore::{Restorable, Restore, Verdict};
+pub use restore::{Restore, Verdict};
+pub use state::Restorable;
 pub use state::{
     Answer, ClockOffset, ClusterTime, Disk, Drainer, DrainerStatus, Node, Pump, Server, State, Tidb, TidbNode,
 };

@@ -3,56 +3,15 @@
 use std::time::Duration;
 
 use binlog_cluster::BinlogStatus;
-use binlog_range::RangeFeed;
-use binlog_types::{CommitTs, NodeId, Range};
+use binlog_types::{CommitTs, Range};
 use serde::Serialize;
 
 use crate::health::failure::Cause;
-use crate::health::state::{Answer, State};
+use crate::health::state::{Answer, Restorable, State};
 use crate::health::words::{duration_text, time_text};
 
 /// A watermark that is older than this does not advance as it should.
 pub(crate) const MAX_WATERMARK_AGE: Duration = Duration::from_secs(60);
-/// With more gaps, it takes too long to find all complete ranges.
-const MAX_GAPS: usize = 500;
-
-/// What reparo finds in a source.
-#[derive(Clone, Debug, Default)]
-pub struct Restorable {
-    /// The ranges in which no binlog is missing, in order. A start of 0 means: not known.
-    pub ranges: Vec<Range>,
-    /// Whether older ranges are left out, because there are too many gaps.
-    pub has_more: bool,
-    /// An offline pump, without whose store the older binlogs of the other pumps cannot be restored.
-    pub offline_pump: Option<NodeId>,
-}
-
-impl Restorable {
-    /// What reparo finds in an open source.
-    pub fn of(feed: &RangeFeed) -> Self {
-        let holdings = feed.holdings();
-        let gap_ends = || holdings.iter().flat_map(|holding| &holding.gaps).map(|gap| gap.range.through);
-        if gap_ends().count() <= MAX_GAPS {
-            let ranges = feed.complete_ranges();
-            let start = ranges.first().map(|range| range.after);
-            let offline = if let RangeFeed::Pumps(pumps) = feed { &pumps.offline[..] } else { &[] };
-            let has_older = holdings.iter().all(|holding| Some(holding.range.after) < start);
-            let limiting = offline.iter().find(|(_, seen)| has_older && Some(CommitTs::from(*seen)) == start);
-            return Restorable {
-                ranges,
-                has_more: false,
-                offline_pump: limiting.map(|(pump, _)| pump.clone()),
-            };
-        }
-        let starts = holdings.iter().map(|holding| holding.range.after);
-        let (newest, _) = feed.complete_after(gap_ends().chain(starts).max().unwrap_or_default());
-        Restorable {
-            ranges: Vec::from_iter((!newest.is_empty()).then_some(newest)),
-            has_more: true,
-            offline_pump: None,
-        }
-    }
-}
 
 /// Whether one could restore now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]

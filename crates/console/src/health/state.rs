@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use binlog_cluster::{BinlogStatus, Hold, NodeStatus, TidbServer};
-use binlog_types::{ClusterId, CommitTs, Gap, SourceGap, Ts};
+use binlog_range::RangeFeed;
+use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, SourceGap, Ts};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use crate::health::failure::Failure;
-use crate::health::restore::Restorable;
 
 /// TiDB has no binlogs from this release on.
 const FIRST_WITHOUT_BINLOG: (u32, u32) = (8, 4);
@@ -282,5 +282,46 @@ impl TidbNode {
     fn release(&self) -> Option<(u32, u32)> {
         let mut numbers = self.entry.version.split_once("-TiDB-v")?.1.split('.').map(str::parse);
         Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
+    }
+}
+
+/// With more gaps, it takes too long to find all complete ranges.
+const MAX_GAPS: usize = 500;
+
+/// What reparo finds in a source.
+#[derive(Clone, Debug, Default)]
+pub struct Restorable {
+    /// The ranges in which no binlog is missing, in order. A start of 0 means: not known.
+    pub ranges: Vec<Range>,
+    /// Whether older ranges are left out, because there are too many gaps.
+    pub has_more: bool,
+    /// An offline pump, without whose store the older binlogs of the other pumps cannot be restored.
+    pub offline_pump: Option<NodeId>,
+}
+
+impl Restorable {
+    /// What reparo finds in an open source.
+    pub fn of(feed: &RangeFeed) -> Self {
+        let holdings = feed.holdings();
+        let gap_ends = || holdings.iter().flat_map(|holding| &holding.gaps).map(|gap| gap.range.through);
+        if gap_ends().count() <= MAX_GAPS {
+            let ranges = feed.complete_ranges();
+            let start = ranges.first().map(|range| range.after);
+            let offline = if let RangeFeed::Pumps(pumps) = feed { &pumps.offline[..] } else { &[] };
+            let has_older = holdings.iter().all(|holding| Some(holding.range.after) < start);
+            let limiting = offline.iter().find(|(_, seen)| has_older && Some(CommitTs::from(*seen)) == start);
+            return Restorable {
+                ranges,
+                has_more: false,
+                offline_pump: limiting.map(|(pump, _)| pump.clone()),
+            };
+        }
+        let starts = holdings.iter().map(|holding| holding.range.after);
+        let (newest, _) = feed.complete_after(gap_ends().chain(starts).max().unwrap_or_default());
+        Restorable {
+            ranges: Vec::from_iter((!newest.is_empty()).then_some(newest)),
+            has_more: true,
+            offline_pump: None,
+        }
     }
 }

@@ -12,7 +12,7 @@ use binlog_types::Ts;
 use bytes::Bytes;
 use prost::Message;
 
-use super::text;
+use super::text::text;
 use crate::context::SharedContext;
 
 /// The text in place of the rows, if a transaction is too large for this endpoint.

@@ -4,7 +4,7 @@ use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 
-use super::text;
+use super::text::text;
 use crate::context::SharedContext;
 use crate::reporting::report;
 

@@ -4,6 +4,7 @@ mod debug;
 mod health;
 mod state;
 mod status;
+mod text;
 
 use axum::Router;
 use axum::http::{HeaderMap, StatusCode, header};
@@ -11,8 +12,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post, put};
 
 use crate::context::SharedContext;
-
-const TEXT_TYPE: &str = "text/plain; charset=utf-8";
+use crate::serving::http::text::TEXT_TYPE;
 
 /// Returns all endpoints. The monitoring endpoints need no authorization.
 pub(crate) fn router(context: SharedContext) -> Router {
@@ -48,9 +48,4 @@ async fn not_found(headers: HeaderMap) -> Response {
     }
     let nosniff = [(header::CONTENT_TYPE, TEXT_TYPE), (header::X_CONTENT_TYPE_OPTIONS, "nosniff")];
     (StatusCode::NOT_FOUND, nosniff, "404 page not found\n").into_response()
-}
-
-/// Returns plain text, with the same headers as the original.
-fn text(body: impl Into<String>) -> Response {
-    ([(header::CONTENT_TYPE, TEXT_TYPE)], body.into()).into_response()
 }

@@ -54,7 +54,7 @@ pub(super) async fn apply(
         Ok(json) => {
             ([(header::CONTENT_TYPE, "application/json; charset=UTF-8")], json + "\n").into_response()
         }
-        Err(error) => super::text(format!("cannot encode the reply: {error}\n")),
+        Err(error) => super::text::text(format!("cannot encode the reply: {error}\n")),
     }
 }
 

@@ -63,9 +63,9 @@ pub(super) fn json_line<T: Serialize>(value: &T) -> Response {
     match serde_json::to_string(value) {
         Ok(mut json) => {
             json.push('\n');
-            super::text(json)
+            super::text::text(json)
         }
-        Err(error) => super::text(format!("cannot encode the reply: {error}\n")),
+        Err(error) => super::text::text(format!("cannot encode the reply: {error}\n")),
     }
 }
 

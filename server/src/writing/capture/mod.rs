@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 use self::safe_point::SafePoint;
 use self::settings::CaptureSettings;
 use crate::context::SharedContext;
-use crate::retention::run_time;
+use crate::writing::timestamps;
 
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(5);
 /// A capture that has not advanced for this long counts as stalled.
@@ -101,7 +101,7 @@ async fn capture(
             let changes_schema =
                 !batch.schema_objects.is_empty() || batch.schema_version > store.schema_version();
             // TiKV may tell of a jump of PD's time before PD does.
-            run_time::record_timestamp(context, batch.complete_through.ts()).await;
+            timestamps::record_timestamp(context, batch.complete_through.ts()).await;
             writer.write(batch)?;
             if changes_schema {
                 context.schema.notify_readers(store);

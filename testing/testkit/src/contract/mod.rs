@@ -6,6 +6,7 @@
 
 mod pull;
 mod scan;
+mod written;
 
 use binlog_proto::binlog::{Binlog, BinlogType, PrewriteValue, TableMutation, WriteBinlogReq};
 use binlog_proto::prewrite_body;
@@ -15,19 +16,9 @@ use prost::Message as _;
 use tonic::Code;
 
 use crate::Client;
+use crate::contract::written::Written;
 
 pub use pull::keeps_pull_contract;
-
-/// A transaction that was written to the pump.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Written {
-    commit_ts: u64,
-    start_ts: u64,
-    /// The payload that a scan must return.
-    body: Vec<u8>,
-    /// The binlog that `PullBinlogs` must return, without the `prewrite_key`.
-    joined: Binlog,
-}
 
 /// Checks a pump of an embedded cluster. The pump must host the oracle. Writes some megabytes of binlogs.
 ///

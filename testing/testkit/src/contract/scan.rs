@@ -10,7 +10,7 @@ use binlog_proto::store::{
 use tokio::time::timeout;
 use tonic::Status;
 
-use super::Written;
+use super::written::Written;
 use crate::Client;
 
 const PATIENCE: Duration = Duration::from_secs(30);

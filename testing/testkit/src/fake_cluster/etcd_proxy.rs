@@ -9,7 +9,7 @@ use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 
-use super::State;
+use super::state::State;
 
 /// Bytes in front of each gRPC message.
 const PREFIX: usize = 5;

@@ -6,10 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use binlog_proto::metapb::Store;
-use binlog_proto::pdpb;
 use binlog_proto::pdpb::pd_server::Pd;
 use binlog_proto::pdpb::{
-    GetAllStoresRequest, GetAllStoresResponse, GetGcSafePointRequest, GetGcSafePointResponse,
+    self, GetAllStoresRequest, GetAllStoresResponse, GetGcSafePointRequest, GetGcSafePointResponse,
     GetMembersRequest, GetMembersResponse, GetRegionRequest, GetRegionResponse, GetStoreRequest,
     GetStoreResponse, Member, RequestHeader, ResponseHeader, ScanRegionsRequest, ScanRegionsResponse,
     Timestamp, TsoRequest, TsoResponse, UpdateServiceGcSafePointRequest, UpdateServiceGcSafePointResponse,
@@ -19,21 +18,7 @@ use futures::{Stream, StreamExt as _};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::regions::STORES;
-use super::{FakeCluster, State};
-
-/// The URLs that PD tells its clients.
-#[derive(Clone, Debug)]
-pub(super) struct Advertised {
-    pd: String,
-    tikv: String,
-}
-
-impl FakeCluster {
-    /// Makes PD name these URLs for its first member and for TiKV, for clients that come through a relay.
-    pub fn advertise(&self, pd: &str, tikv: &str) {
-        *self.state.advertised.lock() = Some(Advertised { pd: pd.to_owned(), tikv: tikv.to_owned() });
-    }
-}
+use super::state::State;
 
 pub(super) struct PdService {
     pub(super) state: Arc<State>,

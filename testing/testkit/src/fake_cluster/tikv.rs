@@ -14,8 +14,8 @@ use binlog_types::Ts;
 use bytes::Bytes;
 use tonic::{Request, Response, Status};
 
-use super::State;
 use super::regions::RegionFault;
+use super::state::State;
 
 pub(super) struct TikvService {
     pub(super) state: Arc<State>,

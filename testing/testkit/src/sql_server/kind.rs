@@ -7,52 +7,6 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, bail};
 use rustix::fs::{FlockOperation, flock};
 
-use super::SqlServer;
-
-/// Starts MariaDB servers.
-#[derive(Debug)]
-pub enum Mariadb {}
-
-impl Mariadb {
-    /// Starts a server. The programs `mariadbd`, `mariadb-install-db` and `mariadb` must be installed.
-    ///
-    /// # Errors
-    /// When the server does not start.
-    pub fn start() -> anyhow::Result<SqlServer> {
-        Self::start_with(&[])
-    }
-
-    /// Starts a server with additional options.
-    ///
-    /// # Errors
-    /// When the server does not start.
-    pub fn start_with(options: &[&str]) -> anyhow::Result<SqlServer> {
-        ServerKind::Mariadb.start(options)
-    }
-}
-
-/// Starts MySQL servers.
-#[derive(Debug)]
-pub enum Mysql {}
-
-impl Mysql {
-    /// Starts a server. `./dev setup test` installs it.
-    ///
-    /// # Errors
-    /// When the server does not start.
-    pub fn start() -> anyhow::Result<SqlServer> {
-        Self::start_with(&[])
-    }
-
-    /// Starts a server with additional options.
-    ///
-    /// # Errors
-    /// When the server does not start.
-    pub fn start_with(options: &[&str]) -> anyhow::Result<SqlServer> {
-        ServerKind::Mysql.start(options)
-    }
-}
-
 /// MariaDB or MySQL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ServerKind {
@@ -63,14 +17,6 @@ pub enum ServerKind {
 }
 
 impl ServerKind {
-    /// Starts a server with these options.
-    ///
-    /// # Errors
-    /// When the server does not start.
-    pub fn start(self, options: &[&str]) -> anyhow::Result<SqlServer> {
-        SqlServer::start(self, options)
-    }
-
     /// The path of the server's program.
     pub(super) fn program(self) -> PathBuf {
         match self {

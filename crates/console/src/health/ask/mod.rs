@@ -18,8 +18,7 @@ use self::server::{Asker, clock_offset};
 use crate::health::certificate::expiries_in_file;
 use crate::health::failure::{Deadline, Failure};
 use crate::health::http::HttpClient;
-use crate::health::restore::Restorable;
-use crate::health::state::{Answer, ClusterTime, Node, Server, State, TidbNode};
+use crate::health::state::{Answer, ClusterTime, Node, Restorable, Server, State, TidbNode};
 
 /// How long each step may take. It leaves time to try a second member of PD if the first one is silent.
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);

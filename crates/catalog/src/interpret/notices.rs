@@ -1,0 +1,118 @@
+//! Finds what the stream says beside its events: doubts about tables, and the values of sequences.
+
+use binlog_types::{CommitTs, Doubt, DoubtCause, TableId};
+
+use crate::interpret::Interpreter;
+use crate::interpret::remarks::{Remarks, SequenceValue, doubt_about};
+use crate::meta::{Job, Notice, is_being_imported, job_type};
+use crate::{TableKind, TableRef};
+
+const IMPORTED: &str = "the source has imported rows as files, which no binlog has";
+
+impl Interpreter {
+    /// Returns the remarks about the selected tables since the last call.
+    pub fn take_remarks(&mut self) -> Remarks {
+        std::mem::take(&mut self.remarks)
+    }
+
+    /// Whether the table filter selects a table.
+    pub fn selects(&mut self, table: &TableRef) -> bool {
+        self.selection.includes(table)
+    }
+
+    /// Adds a doubt, unless the last one says the same. A caller may never take them.
+    pub(super) fn doubt(&mut self, doubt: Doubt) {
+        let is_same = |known: &Doubt| (known.name(), known.cause) == (doubt.name(), doubt.cause);
+        if !self.remarks.doubts.last().is_some_and(is_same) {
+            self.remarks.doubts.push(doubt);
+        }
+    }
+
+    fn selected_table(&mut self, id: i64) -> Option<TableRef> {
+        self.state.as_ref()?.table(TableId(id)).filter(|table| self.selection.includes(table))
+    }
+
+    pub(super) fn read_notice(&mut self, notice: Notice, commit_ts: CommitTs) {
+        for id in notice.imported_tables {
+            let Some(table) = self.selected_table(id) else { continue };
+            self.doubt(doubt_about(&table, commit_ts, DoubtCause::Import, IMPORTED));
+        }
+        // Transactions may still commit after their table or partition was dropped.
+        for id in notice
+            .unknown_tables
+            .into_iter()
+            .filter(|id| !self.history.had_rows_under(*id))
+            .collect::<Vec<_>>()
+        {
+            let reason = format!("the capture got rows of the table id {id}, which no DDL has created");
+            self.doubt(Doubt::about_all(commit_ts, DoubtCause::Import, reason));
+        }
+        for (id, value) in notice.sequences {
+            let Some(sequence) = self.selected_table(id) else { continue };
+            self.set_sequence(SequenceValue { sequence, value, commit_ts });
+        }
+    }
+
+    /// Reads the binlog `SELECT SETVAL(database.name, value)`.
+    pub(super) fn read_setval(&mut self, query: &str, commit_ts: CommitTs) {
+        let Some((database, name, value)) = crate::ddl_text::setval(query) else { return };
+        let named = self.state.iter().flat_map(|state| state.tables_named(&name));
+        let mut sequences = named.filter(|table| table.table.kind == TableKind::Sequence);
+        let sequence = sequences.find(|table| table.schema.to_lowercase() == database.to_lowercase());
+        drop(sequences);
+        if let Some(sequence) = sequence.filter(|sequence| self.selection.includes(sequence)) {
+            self.set_sequence(SequenceValue { sequence, value, commit_ts });
+        }
+    }
+
+    fn set_sequence(&mut self, new: SequenceValue) {
+        self.remarks.sequences.retain(|old| old.sequence.table.id != new.sequence.table.id);
+        self.remarks.sequences.push(new);
+    }
+
+    /// Doubts the selected tables that a job has left.
+    pub(super) fn doubt_tables_of(
+        &mut self,
+        job: &Job,
+        commit_ts: CommitTs,
+        cause: DoubtCause,
+        reason: &str,
+    ) {
+        for id in job.remaining_tables() {
+            let Some(table) = self.selected_table(id.0).filter(|t| t.table.kind == TableKind::Table) else {
+                continue;
+            };
+            self.doubt(doubt_about(&table, commit_ts, cause, reason));
+        }
+    }
+
+    /// Doubts the tables that a job prepares for rows from files. BR begins its statements with a comment, see `brComment` in
+    /// <https://github.com/pingcap/tidb/blob/v6.5.0/br/pkg/gluetidb/glue.go>.
+    pub(super) fn doubt_imports(&mut self, job: &Job, query: &str, commit_ts: CommitTs) {
+        let is_by_br = [query, &job.query].iter().any(|text| text.trim_start().starts_with("/*from(br)*/"));
+        let has_mode =
+            |id| self.history.table_at(id, job.version).is_some_and(|t| is_being_imported(&t.json));
+        let reason = match job.job_type {
+            job_type::CREATE_TABLE | job_type::CREATE_TABLES if is_by_br => {
+                "BR has restored the table in the source, and no binlog has its rows"
+            }
+            job_type::ALTER_TABLE_MODE if job.remaining_tables().any(has_mode) => IMPORTED,
+            _ => return,
+        };
+        self.doubt_tables_of(job, commit_ts, DoubtCause::Import, reason);
+    }
+
+    /// Reads a job by which BR announces a table that it has written into TiKV without a DDL.
+    pub(super) fn read_refresh(&mut self, job: &Job, commit_ts: CommitTs) {
+        let own = (job.schema_name.clone(), job.table_name.clone());
+        let (database, table) = job.involved_names.first().cloned().unwrap_or(own);
+        let reason = "BR has restored the table from a log backup, and no binlog has its rows";
+        if database.is_empty() {
+            self.doubt(Doubt::about_all(commit_ts, DoubtCause::Import, reason));
+        } else if !matches!(table.as_str(), "" | Doubt::ANY)
+            && self.selection.includes_name(&database, &table)
+        {
+            self.doubt(Doubt::new((&database, &table), commit_ts, DoubtCause::Import, reason));
+        }
+    }
+}

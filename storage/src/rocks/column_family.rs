@@ -1,0 +1,33 @@
+//! The column families of a store.
+
+/// A column family. The module `format` describes the entries of each.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u8)]
+pub(crate) enum Cf {
+    Bundle,
+    Pending,
+    Commit,
+    Log,
+    Schema,
+    Meta,
+    /// [`Batch::put`] writes each entry of `meta` here, too. Without these few entries, no record can be read.
+    MetaCopy,
+}
+
+impl Cf {
+    pub(crate) const ALL: [Cf; 7] =
+        [Cf::Bundle, Cf::Pending, Cf::Commit, Cf::Log, Cf::Schema, Cf::Meta, Cf::MetaCopy];
+
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Cf::Bundle => "bundle",
+            Cf::Pending => "pending",
+            Cf::Commit => "commit",
+            Cf::Log => "log",
+            Cf::Schema => "schema",
+            Cf::Meta => "meta",
+            // Each database has this column family, so the copy needs no new format.
+            Cf::MetaCopy => "default",
+        }
+    }
+}

@@ -1,0 +1,20 @@
+//! The settings of the playground.
+
+use std::path::PathBuf;
+
+use serde::Deserialize;
+
+/// The options of `tools playground`.
+#[derive(Clone, Debug, Deserialize)]
+pub struct PlaygroundOptions {
+    /// The directory for all files. `None`: a new temporary directory.
+    pub dir: Option<PathBuf>,
+    /// How long the workload runs, in seconds.
+    pub seconds: u64,
+    /// Concurrent connections of the workload.
+    pub sessions: usize,
+    /// The seed of the workload.
+    pub seed: u64,
+    /// Leaves the pumps and the drainer running, and starts the console.
+    pub keep: bool,
+}
