@@ -4,7 +4,7 @@
 //! the source never had. Normally the next start repairs that. If the source is gone, [`recover`] repairs it from the
 //! relay log.
 //!
-//! The files have the names and the framing of binlog files. Their payloads are messages of `binlog_secondary`.
+//! The files have the names and the framing of binlog files. Their payloads are messages of `binlog_formats::messages`.
 //!
 //! **Invariant:** the sink gets an event only when the log has all events of its commit_ts, and they are durable.
 //!
