@@ -87,7 +87,9 @@ fn no_crate_imports_a_program() {
 fn layers() -> Vec<String> {
     let text = std::fs::read_to_string(sources::root().join("ARCHITECTURE.md")).unwrap();
     let section = text.split("## Crates").nth(1).unwrap().split("\n## ").next().unwrap();
-    let rows = section.lines().filter_map(|line| line.split('|').nth(2)?.trim().strip_prefix('`')?.strip_suffix('`'));
+    let rows = section
+        .lines()
+        .filter_map(|line| line.split('|').nth(2)?.trim().strip_prefix('`')?.strip_suffix('`'));
     rows.map(|folder| format!("binlog-{}", folder.trim_start_matches("crates/"))).collect()
 }
 
