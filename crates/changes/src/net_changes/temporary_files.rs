@@ -62,7 +62,7 @@ impl TemporaryFiles {
                 (row_bytes, last_group) = (0, group);
             }
             row_bytes += ENTRY_BYTES + key.len() + net.image_bytes();
-            rows.insert(key, net);
+            rows.insert(key.into(), net);
         }
         each(&rows)
     }
@@ -75,7 +75,7 @@ fn group_of(key: &[u8]) -> u8 {
 }
 
 /// Combines all entries of the next row. Returns its group, its key and its net change.
-fn next_row(merge: &mut Merge) -> io::Result<Option<(u8, Box<[u8]>, NetChange)>> {
+fn next_row(merge: &mut Merge) -> io::Result<Option<(u8, Vec<u8>, NetChange)>> {
     let mut net = NetChange::default();
     while let Some(entry) = merge.next(|_, _| true)? {
         let mut value = Bytes::from(entry.value.unwrap_or_default());

@@ -7,7 +7,7 @@ use binlog_bucket::Location;
 use binlog_types::{ClusterId, varint};
 use prost::Message as _;
 
-use crate::backup::backup::{Backup, BackupKind, TableName, checked_tso};
+use crate::backup::full_backup::{Backup, BackupKind, TableName, checked_tso};
 
 /// The size limit for a metadata file. Even a backup with millions of tables stays below it.
 const MAX_META_BYTES: u64 = 2 << 30;

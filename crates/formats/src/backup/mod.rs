@@ -5,7 +5,6 @@
 //! - [`BackupFiles`]: the databases and tables of a directory, with their files.
 //! - [`BatchReader`]: reads the rows of a file as SQL, in batches. It never has more than one batch in memory.
 
-mod backup;
 mod batch;
 mod br;
 mod byte_source;
@@ -15,6 +14,7 @@ mod error;
 mod file_name;
 mod files;
 mod form;
+mod full_backup;
 #[cfg(test)]
 mod fuzz;
 mod literal;
@@ -22,9 +22,9 @@ mod position;
 mod schema_file;
 mod sql_rows;
 
-pub use backup::{Backup, BackupKind, TableName};
 pub use batch::{Batch, BatchReader};
 pub use error::Error;
 pub use files::{BackupDatabase, BackupFiles, BackupTable, DataFile, OtherObject};
 pub use form::DumpForm;
+pub use full_backup::{Backup, BackupKind, TableName};
 pub use position::find_backups;

@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use binlog_bucket::Location;
 use binlog_types::CommitTs;
 
-use crate::backup::backup::{Backup, BackupKind, checked_tso};
 use crate::backup::br;
 use crate::backup::error::Error;
+use crate::backup::full_backup::{Backup, BackupKind, checked_tso};
 
 /// How much of a dump to read. Its TSO is in the first lines.
 const DUMP_HEAD_BYTES: u64 = 1 << 20;

@@ -2,5 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+#[path = "../../../../fuzz/drive.rs"]
+mod drive;
 mod files;
 mod messages;

@@ -8,8 +8,6 @@ use binlog_testkit::fixtures;
 #[path = "../../../../../fuzz/src/archive_targets.rs"]
 #[allow(unreachable_pub, reason = "it is a library for the fuzzers")]
 pub(crate) mod archive_targets;
-#[path = "../../../../../fuzz/drive.rs"]
-mod drive;
 
 /// Captured files and records, cut to a maximum length, and some statements.
 fn seeds() -> Vec<Vec<u8>> {
@@ -47,5 +45,5 @@ fn begins(bytes: &[u8]) -> Vec<usize> {
 
 #[test]
 fn no_bytes_make_a_decoder_panic() {
-    drive::drive(&archive_targets::TARGETS, &seeds());
+    crate::drive::drive(&archive_targets::TARGETS, &seeds());
 }

@@ -1,8 +1,5 @@
 //! The fuzz target for the messages of the relay log and of Kafka.
 
-#[path = "../../../../../fuzz/drive.rs"]
-mod drive;
-
 use binlog_formats::messages::{Chunks, Decoder, Encoder, read_message};
 use bytes::Bytes;
 use prost::Message as _;
@@ -27,5 +24,5 @@ fn no_message_makes_a_decoder_panic() {
         events.iter().filter_map(|event| encoder.message(event)).map(|message| message.encode_to_vec());
     let theirs = types_messages().into_iter().map(Vec::from);
     let seeds: Vec<_> = ours.chain(theirs).filter(|seed| seed.len() < 4000).collect();
-    drive::drive(&[("secondary_binlog", message)], &seeds);
+    crate::drive::drive(&[("secondary_binlog", message)], &seeds);
 }
