@@ -119,8 +119,9 @@ impl Error {
 /// Without other credentials, the client asks the metadata service of a cloud machine. It begins with this path.
 const METADATA_TOKEN_PATH: &str = "/latest/api/token";
 
-/// Errors that S3 reports as mistakes of the client, although a new attempt helps.
-const TRANSIENT_CODES: [&str; 4] = ["RequestTimeout", "IncompleteBody", "NoSuchUpload", "ExpiredToken"];
+/// Errors that S3 reports as mistakes of the client, although a new attempt helps. KMS and STS throttle with the status 400.
+const TRANSIENT_CODES: [&str; 6] =
+    ["RequestTimeout", "IncompleteBody", "NoSuchUpload", "ExpiredToken", "Throttling", "KMS.Throttling"];
 
 pub(crate) fn root_cause(mut error: &dyn std::error::Error) -> String {
     while let Some(source) = error.source() {
@@ -151,6 +152,15 @@ impl From<io::Error> for Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn throttling_by_other_services_passes() {
+        for code in ["Throttling", "ThrottlingException", "KMS.ThrottlingException"] {
+            let answer = format!("status code: 400 Bad Request: <Error><Code>{code}</Code></Error>");
+            let error = object_store::Error::Generic { store: "S3", source: answer.into() };
+            assert!(Error::of_request("write", "s3://b".to_owned(), &error).is_transient(), "{code}");
+        }
+    }
 
     #[test]
     fn the_session_token_in_an_answer_is_not_passed_on() {
