@@ -7,6 +7,8 @@
 //! - [`TableFilter`] selects databases and tables.
 //! - [`sql`] splits statements into tokens.
 
+#[doc(hidden)]
+pub mod accidents;
 pub mod codec;
 #[doc(hidden)]
 pub mod ddl;

@@ -23,17 +23,17 @@ pub(super) const INT: u8 = 0x09;
 pub(super) const UINT: u8 = 0x0a;
 pub(super) const DOUBLE: u8 = 0x0b;
 pub(super) const STRING: u8 = 0x0c;
-const OPAQUE: u8 = 0x0d;
-const DATE: u8 = 0x0e;
-const DATETIME: u8 = 0x0f;
-const TIMESTAMP: u8 = 0x10;
-const DURATION: u8 = 0x11;
+pub(super) const OPAQUE: u8 = 0x0d;
+pub(super) const DATE: u8 = 0x0e;
+pub(super) const DATETIME: u8 = 0x0f;
+pub(super) const TIMESTAMP: u8 = 0x10;
+pub(super) const DURATION: u8 = 0x11;
 
 pub(super) const HEADER: usize = 8;
 pub(super) const KEY_ENTRY: usize = 6;
 pub(super) const VALUE_ENTRY: usize = 5;
 /// Deeper nesting is an error. MySQL and TiDB allow 100 levels.
-const MAX_DEPTH: usize = 128;
+pub(super) const MAX_DEPTH: usize = 128;
 
 /// A JSON value in TiDB's binary form.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -102,7 +102,7 @@ fn u32_at(body: &[u8], at: usize) -> Result<usize, CodecError> {
     Ok(bytes.iter().rev().fold(0, |v, b| v << 8 | usize::from(*b)))
 }
 
-fn u64_of(body: &[u8]) -> Result<u64, CodecError> {
+pub(super) fn u64_of(body: &[u8]) -> Result<u64, CodecError> {
     body.first_chunk().map(|b| u64::from_le_bytes(*b)).ok_or_else(|| invalid("cut off"))
 }
 
@@ -210,6 +210,27 @@ fn write(type_code: u8, body: &[u8], depth: usize, out: &mut Out<'_>) -> Result<
 }
 
 fn write_container(type_code: u8, body: &[u8], depth: usize, out: &mut Out<'_>) -> Result<(), CodecError> {
+    put(out, if type_code == OBJECT { "{" } else { "[" });
+    for_each_element(type_code, body, |index, key, tp, value| {
+        if index > 0 {
+            put(out, ", ");
+        }
+        if let Some(key) = key {
+            write_string(key, out);
+            put(out, ": ");
+        }
+        write(tp, value, depth + 1, out)
+    })?;
+    put(out, if type_code == OBJECT { "}" } else { "]" });
+    Ok(())
+}
+
+/// Calls `each` with the index, the key, the type and the body of each element. Elements of an array have no key.
+pub(super) fn for_each_element<'a>(
+    type_code: u8,
+    body: &'a [u8],
+    mut each: impl FnMut(usize, Option<&'a [u8]>, u8, &'a [u8]) -> Result<(), CodecError>,
+) -> Result<(), CodecError> {
     let object = type_code == OBJECT;
     let count = u32_at(body, 0)?;
     let keys = if object { KEY_ENTRY } else { 0 };
@@ -218,21 +239,15 @@ fn write_container(type_code: u8, body: &[u8], depth: usize, out: &mut Out<'_>) 
     if count.checked_mul(VALUE_ENTRY).and_then(|n| n.checked_add(values)).is_none_or(|end| end > body.len()) {
         return Err(invalid("more elements than the body can hold"));
     }
-    put(out, if object { "{" } else { "[" });
     for i in 0..count {
-        if i > 0 {
-            put(out, ", ");
-        }
+        let mut key = None;
         if object {
             let entry = HEADER + i * KEY_ENTRY;
             let start = u32_at(body, entry)?;
             let len =
                 body.get(entry + 4..entry + 6).map_or(0, |b| usize::from(b[0]) | usize::from(b[1]) << 8);
-            let key = body
-                .get(start..start.saturating_add(len))
-                .ok_or_else(|| invalid("a key is outside the body"))?;
-            write_string(key, out);
-            put(out, ": ");
+            let bytes = body.get(start..start.saturating_add(len));
+            key = Some(bytes.ok_or_else(|| invalid("a key is outside the body"))?);
         }
         let entry = values + i * VALUE_ENTRY;
         let tp = *body.get(entry).ok_or_else(|| invalid("cut off"))?;
@@ -244,13 +259,12 @@ fn write_container(type_code: u8, body: &[u8], depth: usize, out: &mut Out<'_>) 
         }
         let value =
             value.get(..body_len(tp, value)?).ok_or_else(|| invalid("a value ends outside the body"))?;
-        write(tp, value, depth + 1, out)?;
+        each(i, key, tp, value)?;
     }
-    put(out, if object { "}" } else { "]" });
     Ok(())
 }
 
-fn string_bytes(body: &[u8]) -> Result<&[u8], CodecError> {
+pub(super) fn string_bytes(body: &[u8]) -> Result<&[u8], CodecError> {
     let (start, len) = string_len(body)?;
     body.get(start..start.saturating_add(len)).ok_or_else(|| invalid("a string ends outside the body"))
 }

@@ -7,6 +7,7 @@ mod decimal;
 mod float;
 mod json;
 mod json_build;
+mod json_scalars;
 mod reader;
 mod time;
 
@@ -15,6 +16,7 @@ pub use datum::Datum;
 pub use decimal::{decode_decimal, encode_decimal};
 pub use float::{float_text, json_number_text};
 pub use json::JsonBinary;
+pub use json_scalars::{JsonScalar, ScalarType};
 pub use reader::{Reader, put_uvarint, put_varint};
 pub use time::{Duration, PackedTime, TimeKind};
 

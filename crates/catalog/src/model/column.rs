@@ -201,6 +201,11 @@ impl Column {
     pub fn is_generated(&self) -> bool {
         !self.generated_expr.is_empty()
     }
+    /// Whether the column has ON UPDATE CURRENT_TIMESTAMP.
+    pub fn updates_itself(&self) -> bool {
+        self.is_writable() && self.ty.flag & flag::ON_UPDATE_NOW != 0
+    }
+
     /// Whether users see the column.
     pub fn is_visible(&self) -> bool {
         self.public && !self.hidden

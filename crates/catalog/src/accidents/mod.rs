@@ -1,0 +1,268 @@
+//! Notices what may be an accident. The pump's metric, `reparo activity` and the console all use this.
+//!
+//! This module is internal: its items may change in any release.
+//!
+//! An accident is a DDL that deletes data, or a transaction that deletes or updates far more rows than is *usual* for its
+//! table. Usual is the size of the table's fifth largest such transaction, so a regular job is no accident.
+
+mod accident;
+mod sample;
+mod statements;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{HashMap, VecDeque};
+
+use binlog_types::{CommitTs, RecordId, TableId};
+
+use crate::{ChangeKind, Ddl, Event, Row, SYSTEM_SCHEMAS, SchemaChange, TableRef, Transaction};
+use sample::Sample;
+
+pub use accident::{Accident, AccidentKind, Undone};
+
+/// Fewer rows are no accident.
+pub const MIN_ROWS: u64 = 50;
+/// An accident has at least this many times the usual rows.
+pub const MIN_FACTOR: u64 = 5;
+/// The transaction with this rank has the usual size.
+pub const USUAL_RANK: usize = 5;
+/// The detector remembers so many DDLs.
+const MAX_STATEMENTS: usize = 200;
+/// Each transaction of an undo or a restore also changes a table in this database.
+const REPARO_SCHEMA: &str = "tidb_binlog_reparo";
+
+/// The deletes or the updates of one transaction in one table.
+#[derive(Debug)]
+struct Candidate {
+    record: RecordId,
+    rows: u64,
+    sample: Sample,
+}
+
+/// The largest deletes or updates of a table.
+#[derive(Debug, Default)]
+struct Ranking {
+    /// At most [`USUAL_RANK`], and the largest first.
+    largest: Vec<Candidate>,
+    /// What was usual before these.
+    usual_before: u64,
+}
+
+impl Ranking {
+    fn usual_now(&self) -> u64 {
+        self.largest.get(USUAL_RANK - 1).map_or(0, |candidate| candidate.rows)
+    }
+
+    fn usual(&self) -> u64 {
+        self.usual_now().max(self.usual_before)
+    }
+
+    fn accident_count(&self) -> usize {
+        self.largest.partition_point(|candidate| candidate.rows >= MIN_ROWS.max(self.usual() * MIN_FACTOR))
+    }
+}
+
+/// The transaction whose chunks are arriving.
+#[derive(Debug, Default)]
+struct OpenTransaction {
+    record: RecordId,
+    candidates: HashMap<(TableId, AccidentKind), Candidate>,
+    is_of_reparo: bool,
+    /// How many sampled rows of earlier accidents it brings back, minus those that it changes in another way.
+    restored_rows: i64,
+}
+
+/// Finds the accidents in a stream. It needs the DDLs, and the transactions that [`Detector::needs`] names.
+#[derive(Debug, Default)]
+pub struct Detector {
+    rankings: HashMap<(TableId, AccidentKind), Ranking>,
+    /// The DDLs, each with the tables that a RECOVER or a FLASHBACK could still bring back.
+    statements: VecDeque<(Accident, Vec<TableId>)>,
+    open: OpenTransaction,
+}
+
+impl Detector {
+    /// Whether a transaction that deletes or updates so many rows of a table can change the result.
+    pub fn needs(&self, table: TableId, kind: AccidentKind, rows: u64) -> bool {
+        rows >= MIN_ROWS / MIN_FACTOR
+            && self.rankings.get(&(table, kind)).is_none_or(|ranking| rows > ranking.usual_now())
+    }
+
+    /// Says what was usual before the stream began.
+    pub fn set_usual(&mut self, table: TableId, kind: AccidentKind, rows: u64) {
+        self.rankings.entry((table, kind)).or_default().usual_before = rows;
+    }
+
+    /// Forgets the transactions before `start`. What was usual among them counts until the next call.
+    pub fn begin_period(&mut self, start: CommitTs) {
+        self.rankings.retain(|_, ranking| {
+            ranking.usual_before = ranking.usual_now();
+            ranking.largest.retain(|candidate| candidate.record.commit_ts >= start);
+            ranking.usual_before > 0 || !ranking.largest.is_empty()
+        });
+    }
+
+    /// Adds the next event.
+    pub fn add_event(&mut self, event: &Event) {
+        match event {
+            Event::Transaction(txn) => self.add_transaction(txn),
+            Event::Ddl(ddl) => self.add_ddl(ddl),
+        }
+    }
+
+    fn add_ddl(&mut self, ddl: &Ddl) {
+        let mut lost = Vec::new();
+        for change in &ddl.changes {
+            match change {
+                SchemaChange::RecoverTable(recovered) => {
+                    for (accident, tables) in
+                        self.statements.iter_mut().filter(|(_, tables)| tables.contains(&recovered.table.id))
+                    {
+                        tables.retain(|id| *id != recovered.table.id);
+                        accident.undone = if tables.is_empty() { Undone::Yes } else { Undone::Partly };
+                    }
+                }
+                SchemaChange::DropTable(table) | SchemaChange::TruncateTable { before: table, .. } => {
+                    lost.push(table.table.id)
+                }
+                SchemaChange::DropDatabase { tables, .. } => {
+                    lost.extend(tables.iter().map(|table| table.table.id))
+                }
+                _ => {}
+            }
+        }
+        self.add_statement(
+            RecordId { commit_ts: ddl.commit_ts, start_ts: ddl.start_ts },
+            &ddl.schema,
+            &ddl.query,
+            &lost,
+        );
+    }
+
+    /// Adds a DDL by its text and its default database. `lost` has the tables that it drops or truncates, if they are known.
+    pub fn add_statement(&mut self, record: RecordId, database: &str, query: &str, lost: &[TableId]) {
+        for (kind, database, table) in
+            statements::losses(database, query).into_iter().filter(|(_, database, _)| !is_system(database))
+        {
+            let statement =
+                query.split_whitespace().collect::<Vec<_>>().join(" ").trim_end_matches(';').to_owned();
+            let table = format!("{database}.{table}");
+            if self.statements.len() == MAX_STATEMENTS {
+                self.statements.pop_front();
+            }
+            self.statements.push_back((
+                Accident { record, kind, table, rows: 0, usual_rows: 0, statement, undone: Undone::No },
+                lost.to_vec(),
+            ));
+        }
+    }
+
+    /// Adds a transaction, or its next chunk.
+    pub fn add_transaction(&mut self, txn: &Transaction) {
+        let record = RecordId { commit_ts: txn.commit_ts, start_ts: txn.start_ts };
+        if record != self.open.record {
+            self.end_transaction();
+            self.open.record = record;
+        }
+        self.open.restored_rows += self.follow(txn);
+        for changes in txn.changes.chunk_by(|one, next| one.table.table.id == next.table.table.id) {
+            let table = &changes[0].table;
+            self.open.is_of_reparo |= *table.schema == *REPARO_SCHEMA;
+            let is_small =
+                txn.chunk == crate::Chunk::WHOLE && (txn.changes.len() as u64) < MIN_ROWS / MIN_FACTOR;
+            if is_small || is_system(&table.schema) {
+                continue;
+            }
+            for change in changes {
+                let kind = match change.kind {
+                    ChangeKind::Insert(_) => continue,
+                    ChangeKind::Delete(_) => AccidentKind::Delete,
+                    ChangeKind::Update { .. } => AccidentKind::Update,
+                };
+                let candidate = self.open.candidates.entry((table.table.id, kind));
+                let candidate =
+                    candidate.or_insert_with(|| Candidate { record, rows: 0, sample: Sample::new(table) });
+                candidate.sample.add(candidate.rows, &change.kind);
+                candidate.rows += 1;
+            }
+        }
+        if txn.chunk.through.is_none() {
+            self.end_transaction();
+        }
+    }
+
+    /// Ranks the last transaction. Call this at the end of the stream, because a filter may have removed its last chunk.
+    pub fn end_transaction(&mut self) {
+        let OpenTransaction { candidates, is_of_reparo, restored_rows, .. } = std::mem::take(&mut self.open);
+        // An undo is as large as its accident.
+        if is_of_reparo || restored_rows > 0 {
+            return;
+        }
+        for ((table, kind), candidate) in candidates {
+            if self.needs(table, kind, candidate.rows) {
+                let largest = &mut self.rankings.entry((table, kind)).or_default().largest;
+                largest.insert(largest.partition_point(|other| other.rows >= candidate.rows), candidate);
+                largest.truncate(USUAL_RANK);
+            }
+        }
+    }
+
+    /// Only looks whether a transaction brings sampled rows back. Returns how many, minus those that it changes otherwise.
+    pub fn follow(&mut self, txn: &Transaction) -> i64 {
+        let mut restored = 0;
+        for changes in txn.changes.chunk_by(|one, next| one.table.table.id == next.table.table.id) {
+            for kind in [AccidentKind::Delete, AccidentKind::Update] {
+                let Some(ranking) = self.rankings.get_mut(&(changes[0].table.table.id, kind)) else {
+                    continue;
+                };
+                let count = ranking.accident_count();
+                for earlier in ranking.largest[..count]
+                    .iter_mut()
+                    .filter(|earlier| earlier.record.commit_ts < txn.commit_ts)
+                {
+                    restored += earlier.sample.follow(changes);
+                }
+            }
+        }
+        restored
+    }
+
+    /// The sampled rows that have not come back, for each accident that has some. The rows have their earlier values.
+    pub fn lost_rows(&self) -> impl Iterator<Item = (CommitTs, &TableRef, Vec<&Row>)> {
+        let accidents =
+            self.rankings.values().flat_map(|ranking| &ranking.largest[..ranking.accident_count()]);
+        let lost = accidents
+            .map(|accident| (accident.record.commit_ts, &accident.sample.table, accident.sample.lost_rows()));
+        lost.filter(|(.., rows)| !rows.is_empty())
+    }
+
+    /// The accidents so far, in commit order.
+    pub fn accidents(&self) -> Vec<Accident> {
+        let mut accidents: Vec<Accident> =
+            self.statements.iter().map(|(accident, _)| accident.clone()).collect();
+        for ((_, kind), ranking) in &self.rankings {
+            accidents.extend(ranking.largest[..ranking.accident_count()].iter().map(
+                |Candidate { record, rows, sample }| Accident {
+                    record: *record,
+                    kind: *kind,
+                    table: format!("{}.{}", sample.table.schema, sample.table.table.name),
+                    rows: *rows,
+                    usual_rows: ranking.usual(),
+                    statement: String::new(),
+                    undone: sample.undone(),
+                },
+            ));
+        }
+        accidents.sort_by(|a, b| (a.record, a.kind, &a.table).cmp(&(b.record, b.kind, &b.table)));
+        accidents
+    }
+}
+
+/// Whether a DDL with this text would be an accident.
+pub fn deletes_data(query: &str) -> bool {
+    !statements::losses("", query).is_empty()
+}
+
+fn is_system(database: &str) -> bool {
+    SYSTEM_SCHEMAS.iter().any(|schema| schema.eq_ignore_ascii_case(database))
+}

@@ -1,0 +1,93 @@
+//! Tells accidents from usual work.
+
+use std::sync::Arc;
+
+use binlog_types::{SchemaVersion, StartTs};
+
+use super::*;
+use crate::{Chunk, ColumnType, RowChange, TableBuilder, Value};
+
+/// Changes the price of the rows in `ids`. `None`: the row does not exist.
+fn change(
+    detector: &mut Detector,
+    ts: u64,
+    ids: std::ops::Range<i64>,
+    before: Option<i64>,
+    after: Option<i64>,
+) {
+    let table = TableBuilder::new(TableId(1), "t", SchemaVersion(1))
+        .column("id", ColumnType::int())
+        .column("price", ColumnType::int());
+    let table = TableRef { schema: "d".into(), table: Arc::new(table.primary_key(&["id"]).build()) };
+    let kinds = ids.map(|id| {
+        match [before, after].map(|price| Some(vec![Some(Value::Int(id)), Some(Value::Int(price?))])) {
+            [Some(before), Some(after)] => ChangeKind::Update { before, after },
+            [Some(before), None] => ChangeKind::Delete(before),
+            [None, after] => ChangeKind::Insert(after.unwrap()),
+        }
+    });
+    detector.add_transaction(&Transaction {
+        start_ts: StartTs::new(ts - 1),
+        commit_ts: CommitTs::new(ts),
+        schema_version: SchemaVersion(1),
+        chunk: Chunk::WHOLE,
+        changes: kinds.map(|kind| RowChange { table: table.clone(), kind }).collect(),
+    });
+}
+
+fn found(detector: &Detector) -> Vec<(AccidentKind, u64, Undone)> {
+    detector.accidents().iter().map(|accident| (accident.kind, accident.rows, accident.undone)).collect()
+}
+
+#[test]
+fn a_regular_job_is_no_accident_but_five_times_its_rows_are() {
+    let mut detector = Detector::default();
+    for night in 1..=5 {
+        change(&mut detector, night, 0..100, Some(1), None);
+    }
+    change(&mut detector, 6, 0..49, Some(2), Some(3));
+    change(&mut detector, 7, 0..9000, None, Some(2));
+    detector.begin_period(CommitTs::new(8));
+    change(&mut detector, 8, 0..499, Some(2), None);
+    assert_eq!(found(&detector), []);
+    change(&mut detector, 9, 500..1000, Some(2), None);
+    assert_eq!(found(&detector), [(AccidentKind::Delete, 500, Undone::No)]);
+    change(&mut detector, 10, 500..1000, None, Some(2));
+    assert_eq!(found(&detector), [(AccidentKind::Delete, 500, Undone::Yes)]);
+}
+
+#[test]
+fn an_undo_is_no_accident_but_a_second_mistake_is() {
+    let mut detector = Detector::default();
+    change(&mut detector, 1, 0..500, Some(9), Some(0));
+    change(&mut detector, 2, 0..300, Some(0), Some(9));
+    assert_eq!(found(&detector), [(AccidentKind::Update, 500, Undone::Partly)]);
+    change(&mut detector, 3, 300..500, Some(0), Some(7));
+    assert_eq!(found(&detector)[1], (AccidentKind::Update, 200, Undone::No));
+}
+
+#[test]
+fn only_statements_that_delete_data_are_accidents() {
+    for (query, expected) in [
+        ("DROP TABLE IF EXISTS t, e.u", "drop d.t, drop e.u"),
+        ("DROP DATABASE e", "drop e.*"),
+        ("use `e`; TRUNCATE t;", "truncate e.t"),
+        ("ALTER TABLE t ADD c INT, DROP `index`", "drop_column d.t"),
+        ("ALTER TABLE e.t DROP COLUMN c", "drop_column e.t"),
+        ("ALTER TABLE t DROP PARTITION p0, p1", "drop_partition d.t"),
+        ("ALTER TABLE t TRUNCATE PARTITION p0", "truncate d.t"),
+        ("ALTER TABLE t DROP INDEX i, ALTER c DROP DEFAULT, MODIFY `drop` INT COMMENT 'drop it'", ""),
+        ("DROP VIEW v", ""),
+        ("DROP INDEX i ON t", ""),
+        ("DROP TABLE tidb_binlog_reparo.restore", ""),
+    ] {
+        let mut detector = Detector::default();
+        detector.add_statement(RecordId::default(), "d", query, &[]);
+        let found: Vec<String> = detector
+            .accidents()
+            .iter()
+            .map(|found| format!("{} {}", found.kind.name(), found.table))
+            .collect();
+        assert_eq!(found.join(", "), expected, "{query}");
+    }
+}
