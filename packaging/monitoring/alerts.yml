@@ -114,6 +114,19 @@ groups:
             reason. Take a full backup now. Then repair the drainers' destinations, and start the drainers with the
             -accept-gap that their error names.
 
+      # Capturing pumps all report the same accident.
+      - alert: BinlogAccident
+        expr: |
+          max by (cluster_id, table, accident, commit_ts, command) (
+            binlog_pump_accident_timestamp_seconds unless on (job, instance) binlog:stopped_pushing
+          )
+        labels: { severity: warning }
+        annotations:
+          summary: An unusual {{ $labels.accident }} has hit {{ $labels.table }} in cluster {{ $labels.cluster_id }}.
+          description: >-
+            If it was a mistake, run `binlogctl hold` now, so that TiKV and the pumps keep the old rows. The way back
+            begins with this command, which does not change the cluster: {{ $labels.command }}
+
       - alert: BinlogTableInDoubt
         expr: max by (cluster_id, node_id) (last_over_time(binlog_drainer_tables_in_doubt[10m])) > 0
         labels: { severity: warning }

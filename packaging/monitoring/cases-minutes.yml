@@ -156,3 +156,18 @@ tests:
       - eval_time: 13m
         expr: group by (node_id) (ALERTS{alertname="BinlogTableInDoubt",alertstate="firing"})
         exp_samples: []
+
+  - name: an accident is one alert, at once and until it is undone
+    interval: 1m
+    input_series:
+      - series: 'binlog_pump_accident_timestamp_seconds{cluster_id="1",node_id="a",table="d.t",command="undo"}'
+        values: _ _ 120x2 stale
+      - series: 'binlog_pump_accident_timestamp_seconds{cluster_id="1",node_id="b",table="d.t",command="undo"}'
+        values: _ _ 120x2 stale
+    promql_expr_test:
+      - eval_time: 2m
+        expr: count by (table, command) (ALERTS{alertname="BinlogAccident",alertstate="firing"})
+        exp_samples: [{ labels: '{table="d.t",command="undo"}', value: 1 }]
+      - eval_time: 6m
+        expr: ALERTS{alertname="BinlogAccident"}
+        exp_samples: []

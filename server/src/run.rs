@@ -25,7 +25,7 @@ use crate::membership::oracle::{self, TimeSource};
 use crate::membership::registry_copy::RegistryCopy;
 use crate::membership::{drain, known_pumps, registrar};
 use crate::reporting::metrics::Metrics;
-use crate::reporting::{report, status_log};
+use crate::reporting::{accidents, report, status_log};
 use crate::retention::archive::control::ArchiveControl;
 use crate::retention::archive::uploads;
 use crate::retention::run_time::RunTime;
@@ -353,6 +353,7 @@ impl Pump {
         self.tasks.spawn(gc::run(context.clone()));
         if context.settings.builds_index {
             self.tasks.spawn(indexer::run(context.clone()));
+            self.tasks.spawn(accidents::run(context.clone()));
         }
         self.tasks.spawn(hold::run(context.clone()));
         self.tasks.spawn(known_pumps::run(context.clone()));

@@ -38,7 +38,7 @@ pub(crate) struct BlockMaxima {
 }
 
 impl CountedBlock<'_> {
-    fn is_selected(&self, number: usize) -> bool {
+    pub(crate) fn is_selected(&self, number: usize) -> bool {
         self.selected.get(number).is_some_and(|rows| !rows.is_empty())
     }
 
@@ -122,7 +122,7 @@ pub(crate) fn is_system(table: &TableEntry) -> bool {
     SYSTEM_SCHEMAS.iter().any(|schema| schema.eq_ignore_ascii_case(&table.database))
 }
 
-fn value(list: &[u64], position: usize) -> u64 {
+pub(crate) fn value(list: &[u64], position: usize) -> u64 {
     list.get(position).copied().unwrap_or(0)
 }
 

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use binlog_catalog::meta::Job;
 use binlog_catalog::{
     Event, Interpreted, InterpretedLarge, Interpreter, PayloadReader as _, SchemaHistory, Start, Transaction,
 };
 use binlog_proto::PrewriteBody;
 use binlog_proto::store::SchemaObject;
 use binlog_storage::{SchemaEntry, Store};
-use binlog_types::{CommitTs, SchemaVersion};
+use binlog_types::{CommitTs, JobId, SchemaVersion};
 use prost::Message as _;
 
 use crate::error::Error;
@@ -49,6 +50,12 @@ impl Decoder {
     /// The number of rows that were skipped because their table was dropped.
     pub(crate) fn skipped_rows(&self) -> u64 {
         self.interpreter.skipped_rows()
+    }
+
+    /// Returns a DDL job. `None`: the store does not have it yet, or it cannot be read.
+    pub(crate) fn job(&mut self, id: JobId) -> Result<Option<Arc<Job>>, Error> {
+        self.load_schema()?;
+        Ok(self.interpreter.history().job(id).and_then(Result::ok))
     }
 
     /// Loads the schema changes that the store has received since the last load.

@@ -5,6 +5,7 @@
 //!
 //! - [`Indexer`] builds the index from the records below the watermark.
 //! - [`SelectiveScan`] reads the records that match a [`Selection`], and skips blocks that cannot contain any.
+//! - [`AccidentWatcher`] looks for accidents in the newest records.
 //! - [`RowKey`] names a row by its key.
 //! - [`possible_duplicates`] finds records that several stores may have.
 //!
@@ -23,11 +24,13 @@ mod fuzz;
 mod indexer;
 mod key_filter;
 mod key_hash;
+mod large_changes;
 mod plan;
 mod records;
 mod scan;
 mod selection;
 mod table_names;
+mod watcher;
 
 pub use binlog_catalog::equal_keys::fold_text;
 pub use directory::IndexDirectory;
@@ -37,3 +40,4 @@ pub use indexer::{Indexer, Progress};
 pub use scan::{RecordSource, ScanBatch, SelectiveScan};
 pub use selection::{Counting, RowKey, Selection};
 pub use table_names::table_names;
+pub use watcher::AccidentWatcher;

@@ -11,6 +11,7 @@ use crate::counting::{BlockMaxima, CountSum, CountedBlock, blocks_with_top_trans
 use crate::directory::{FileName, IndexDirectory, remove};
 use crate::error::Error;
 use crate::format::{BlockCounts, BlockEntry, IndexFile, TableEntry};
+use crate::large_changes::LargeChanges;
 use crate::selection::{Counting, SelectedRows, Selection};
 use crate::table_names::table_names;
 
@@ -87,14 +88,21 @@ impl Plan {
 
     fn find_top_transactions(&mut self, range: Range, counting: &Counting) {
         let mut blocks: Vec<BlockMaxima> = Vec::new();
+        let mut large_changes = LargeChanges::default();
         for name in self.files.clone() {
             let Some(open) = self.open_file(&name) else { continue };
             // The scan reads the other blocks anyway.
             let is_counted = |block: &CountedBlock<'_>| block.can_be_counted(range, counting);
             let counted = (0..open.counts.len()).filter_map(|index| open.block(index));
-            blocks.extend(counted.filter(is_counted).map(|block| block.maxima()));
+            for block in counted {
+                large_changes.add(&open.file.outline.tables, block.entry, block.counts, |number| {
+                    block.entry.range().overlaps(range) && block.is_selected(number)
+                });
+                blocks.extend(is_counted(&block).then(|| block.maxima()));
+            }
         }
         self.read_blocks = blocks_with_top_transactions(&blocks, counting.top);
+        self.read_blocks.extend(large_changes.blocks());
     }
 
     /// Opens a file. If the file is unreadable, drops it from the plan and returns `None`.

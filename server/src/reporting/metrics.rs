@@ -27,6 +27,7 @@ pub(crate) struct Metrics {
     pub(crate) done_gc_ts: IntGauge,
     pub(crate) deleted_records: IntCounter,
     pub(crate) hold_end: IntGauge,
+    pub(crate) accidents: IntGaugeVec,
     pub(crate) archive_lag: IntGauge,
     pub(crate) archive_errors: IntCounter,
     pub(crate) max_commit_ts: IntGauge,
@@ -92,6 +93,13 @@ impl Metrics {
                 "binlog_pump_hold_end_timestamp_seconds",
                 "When the hold ends that keeps GC from deleting binlogs, in seconds since 1970. 0: there is none.",
             )?,
+            accidents: IntGaugeVec::new(
+                Opts::new(
+                    "binlog_pump_accident_timestamp_seconds",
+                    "When each accident of the last hour committed, unless it was undone.",
+                ),
+                &["cluster_id", "node_id", "table", "accident", "commit_ts", "command"],
+            )?,
             archive_lag: gauge(
                 "binlog_pump_archive_lag_seconds",
                 "How far the archive is behind the watermark. 0 without an archive.",
@@ -135,7 +143,8 @@ impl Metrics {
             )
             .buckets(exponential_buckets(0.001, 2.0, 22)?),
         )?;
-        let all: [Box<dyn Collector>; 18] = [
+        let all: [Box<dyn Collector>; 19] = [
+            Box::new(metrics.accidents.clone()),
             Box::new(metrics.archive_lag.clone()),
             Box::new(metrics.archive_errors.clone()),
             Box::new(metrics.deleted_records.clone()),

@@ -144,7 +144,7 @@ binlog_cli::settings! {
             /// Refuse prewrites when the disk has less free space than this. 0: no limit.
             stop_write_at_available_space: ByteSize = in_file("SIZE").default("10GiB"),
             /// Build an index of the binlogs in the background, so that reparo finds single rows and tables
-            /// fast.
+            /// fast. Also look for accidents.
             index: bool = in_file("BOOL").default("true"),
             /// Log writes that take longer than this.
             slow_write_threshold as "slow_write_threshold": f64 = in_file("SECONDS").default("1"),

@@ -7,9 +7,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use binlog_cluster::EmbeddedCluster;
 use binlog_e2e::program;
 use binlog_proto::binlog::{Binlog, BinlogType};
 use binlog_testkit::{Client, Process, free_port};
+use binlog_workload::{Options, Workload};
 use serde_json::{Value, json};
 
 use crate::support::{start_drainer, start_pumps_with};
@@ -134,6 +136,18 @@ fn dashboard_queries() -> Vec<String> {
     queries.into_iter().map(fill).collect()
 }
 
+/// Deletes all accounts of a new bank.
+fn make_accident(cluster: &Path) {
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let options = Options { database: "branch".to_owned(), ..Options::default() };
+        let mut workload =
+            Workload::connect(&EmbeddedCluster::open_or_create(cluster).unwrap(), options).await.unwrap();
+        workload.create_schema().await.unwrap();
+        workload.delete_all("accounts").await.unwrap();
+        workload.drop_database().await.unwrap();
+    });
+}
+
 /// Sends a commit that readers have already passed.
 fn make_gap(pump: &str) {
     tokio::runtime::Runtime::new().unwrap().block_on(async {
@@ -174,6 +188,11 @@ fn alerts_fire_when_a_cluster_breaks_and_the_dashboard_has_data() {
         .wait_for_result("binlog:pump_known and on () binlog_pump_gaps == 0 and on () reparo_drill_success");
     // On a busy machine, the lag can be above five seconds, and the disk can fill.
     prometheus.wait_for_result("absent(ALERTS{alertname!~\"BinlogLagGrows|BinlogDiskEnds\"})");
+
+    make_accident(&cluster);
+    prometheus.wait_for_alert("BinlogAccident", "An unusual delete has hit branch.accounts");
+    prometheus.wait_for_alert("BinlogAccident", "An unusual drop has hit branch.*");
+    prometheus.wait_for_result("ALERTS{accident=\"delete\", command=~\"reparo undo -from /.* -txn .*\"}");
 
     let queries = dashboard_queries();
     assert!(queries.len() > 20, "{queries:?}");

@@ -1,0 +1,82 @@
+//! Finds the blocks with the largest deletes and updates of each table. The detector of accidents needs these.
+
+use std::collections::HashMap;
+
+use binlog_catalog::accidents::{AccidentKind, MIN_FACTOR, MIN_ROWS, USUAL_RANK};
+use binlog_types::TableId;
+
+use crate::counting::value;
+use crate::format::{BlockCounts, BlockEntry, TableEntry};
+
+/// For updates, the index gives only bounds. A scan reads so many of the blocks with the highest upper bound.
+const MAX_UNSURE_BLOCKS: usize = 16;
+
+/// Numbers of rows in descending order, each with the first commit_ts of its block.
+#[derive(Debug, Default)]
+struct Largest(Vec<(u64, u64)>);
+
+impl Largest {
+    fn add(&mut self, rows: u64, block: u64, limit: usize) {
+        self.0.insert(self.0.partition_point(|(other, _)| *other >= rows), (rows, block));
+        self.0.truncate(limit);
+    }
+}
+
+#[derive(Debug, Default)]
+struct Bounds {
+    lower: Largest,
+    /// Only of the blocks whose bounds differ.
+    upper: Largest,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct LargeChanges(HashMap<(TableId, AccidentKind), Bounds>);
+
+impl LargeChanges {
+    /// Adds a block. `tables` are those of its file, and `is_selected` gets a number among them.
+    pub(crate) fn add(
+        &mut self,
+        tables: &[TableEntry],
+        block: &BlockEntry,
+        counts: &BlockCounts,
+        is_selected: impl Fn(usize) -> bool,
+    ) {
+        for (position, number) in block.table_numbers().enumerate() {
+            let of = |list: &[u64]| value(list, position);
+            let (rows, deleted, updated) =
+                (of(&counts.table_most_rows), of(&counts.table_most_deleted), of(&counts.updated));
+            let updated_at_least = rows.saturating_sub(of(&counts.inserted).saturating_add(deleted));
+            for (kind, lower, upper) in [
+                (AccidentKind::Delete, deleted, deleted),
+                (AccidentKind::Update, updated_at_least, rows.min(updated)),
+            ] {
+                let Some(table) =
+                    tables.get(number).filter(|_| upper >= MIN_ROWS / MIN_FACTOR && is_selected(number))
+                else {
+                    continue;
+                };
+                let bounds = self.0.entry((TableId(table.id), kind)).or_default();
+                bounds.lower.add(lower, block.first, USUAL_RANK);
+                if upper > lower {
+                    bounds.upper.add(upper, block.first, MAX_UNSURE_BLOCKS);
+                }
+            }
+        }
+    }
+
+    /// The blocks to read, by their first commit_ts. A table without a change that is large enough for an accident has none.
+    pub(crate) fn blocks(&self) -> impl Iterator<Item = u64> {
+        let lists = self.0.values().map(|Bounds { lower, upper }| lower.0.iter().chain(&upper.0));
+        lists
+            .filter(|blocks| blocks.clone().any(|(rows, _)| *rows >= MIN_ROWS))
+            .flatten()
+            .map(|(_, block)| *block)
+    }
+
+    /// For each table and kind, a number of rows that is at least usual.
+    pub(crate) fn usual(&self) -> impl Iterator<Item = (TableId, AccidentKind, u64)> {
+        self.0.iter().filter_map(|((table, kind), bounds)| {
+            Some((*table, *kind, bounds.lower.0.get(USUAL_RANK - 1)?.0))
+        })
+    }
+}

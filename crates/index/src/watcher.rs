@@ -1,0 +1,163 @@
+//! Looks for accidents in the newest records of a store.
+//!
+//! It reads right behind the watermark, and counts the rows of most transactions without decoding them.
+
+use std::collections::HashSet;
+
+use binlog_catalog::accidents::{Accident, AccidentKind, Detector, deletes_data};
+use binlog_proto::PrewriteBody;
+use binlog_proto::binlog::PrewriteValue;
+use binlog_storage::Store;
+use binlog_types::{CommitTs, JobId, TableId, Ts};
+use prost::Message as _;
+
+use crate::decoder::{Decoded, Decoder};
+use crate::directory::IndexDirectory;
+use crate::error::Error;
+use crate::large_changes::LargeChanges;
+use crate::records::{Payload, RecordReader, StoredRecord};
+
+const MINUTE_MILLIS: u64 = 60_000;
+/// After a start, read this far back, so that a restart hides no accident.
+const REREAD_MILLIS: u64 = 10 * MINUTE_MILLIS;
+/// How long an accident is reported.
+const REPORTED_MILLIS: u64 = 60 * MINUTE_MILLIS;
+/// The last one or two periods of this length say what is usual.
+const PERIOD_MILLIS: u64 = 8 * 24 * 60 * MINUTE_MILLIS;
+/// How long a DDL may hold up the records after it, while the store lacks its job.
+const JOB_MILLIS: u64 = 20_000;
+/// TiDB writes a first binlog for a DROP COLUMN in this state.
+const DELETE_ONLY: i32 = 1;
+
+fn earlier(ts: CommitTs, millis: u64) -> CommitTs {
+    Ts::compose(ts.ts().physical().saturating_sub(millis), 0).into()
+}
+
+/// Follows a store, and knows its recent accidents.
+#[derive(Debug)]
+pub struct AccidentWatcher {
+    store: Store,
+    directory: IndexDirectory,
+    records: RecordReader,
+    decoder: Decoder,
+    detector: Detector,
+    /// The tables of recent accidents. Any of their transactions may be an undo.
+    followed: HashSet<TableId>,
+    period_start: CommitTs,
+}
+
+impl AccidentWatcher {
+    /// Starts shortly before the watermark. The index tells what was usual until then.
+    pub fn new(store: Store, directory: IndexDirectory) -> Self {
+        let start = earlier(store.watermark(), REREAD_MILLIS).max(store.safe_point());
+        let (mut changes, mut detector) = (LargeChanges::default(), Detector::default());
+        let files = directory.files().unwrap_or_default();
+        let files = files.iter().filter(|name| name.range.through > earlier(start, PERIOD_MILLIS));
+        for file in files.filter_map(|name| directory.open(name).ok()) {
+            for (block, counts) in file.outline.blocks.iter().zip(&file.read_counts().unwrap_or_default()) {
+                changes.add(&file.outline.tables, block, counts, |_| true);
+            }
+        }
+        changes.usual().for_each(|(table, kind, rows)| detector.set_usual(table, kind, rows));
+        let records = RecordReader::new(store.clone(), directory.path().to_owned(), start);
+        let decoder = Decoder::new(store.clone(), start);
+        AccidentWatcher {
+            store,
+            directory,
+            records,
+            decoder,
+            detector,
+            followed: HashSet::new(),
+            period_start: start,
+        }
+    }
+
+    /// Reads the new records. Returns the accidents of the hour before the watermark, in commit order.
+    ///
+    /// # Errors
+    /// When the store cannot be read. The next call goes on after the records of this one.
+    pub fn advance(&mut self, is_stopped: &dyn Fn() -> bool) -> Result<Vec<Accident>, Error> {
+        let watermark = self.store.watermark();
+        let oldest = earlier(watermark, REPORTED_MILLIS);
+        if self.period_start < earlier(watermark, PERIOD_MILLIS) {
+            self.detector.begin_period(oldest);
+            self.period_start = watermark;
+        }
+        self.update_followed(oldest);
+        self.read(watermark, is_stopped).inspect_err(|_| {
+            self.records = RecordReader::new(self.store.clone(), self.directory.path().to_owned(), watermark);
+        })?;
+        Ok(self
+            .detector
+            .accidents()
+            .into_iter()
+            .filter(|accident| accident.record.commit_ts > oldest)
+            .collect())
+    }
+
+    fn update_followed(&mut self, oldest: CommitTs) {
+        let recent = self.detector.lost_rows().filter(|(commit_ts, ..)| *commit_ts > oldest);
+        self.followed = recent.map(|(_, table, _)| table.table.id).collect();
+    }
+
+    fn read(&mut self, through: CommitTs, is_stopped: &dyn Fn() -> bool) -> Result<(), Error> {
+        while !is_stopped()
+            && let Some(record) = self.records.next(through)?
+        {
+            let body = match &record.payload {
+                Payload::Memory(bytes) => PrewriteBody::decode(bytes.clone()).ok(),
+                Payload::File(_) => None,
+            };
+            let has_schema = match body {
+                Some(body) if record.is_ddl => self.add_ddl(&record, &body, through)?,
+                Some(body) if !self.needs(&body) => true,
+                _ => {
+                    let decoded = self.decoder.decode(&record, is_stopped, &mut |txn, _| {
+                        self.detector.add_transaction(txn);
+                        self.followed.extend(txn.changes.last().map(|change| change.table.table.id));
+                    })?;
+                    !matches!(decoded, Decoded::NeedsSchema)
+                }
+            };
+            if !has_schema {
+                self.records.put_back(record);
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn needs(&self, body: &PrewriteBody) -> bool {
+        let value = body.prewrite_value.clone().and_then(|bytes| PrewriteValue::decode(bytes).ok());
+        value.iter().flat_map(|value| &value.mutations).any(|rows| {
+            let table = TableId(rows.table_id);
+            self.followed.contains(&table)
+                || self.detector.needs(table, AccidentKind::Delete, rows.deleted_rows.len() as u64)
+                || self.detector.needs(table, AccidentKind::Update, rows.updated_rows.len() as u64)
+        })
+    }
+
+    /// Returns false if the store does not have the job yet.
+    fn add_ddl(
+        &mut self,
+        record: &StoredRecord,
+        body: &PrewriteBody,
+        watermark: CommitTs,
+    ) -> Result<bool, Error> {
+        let query = String::from_utf8_lossy(body.ddl_query.as_deref().unwrap_or_default());
+        if body.ddl_schema_state == DELETE_ONLY || !deletes_data(&query) {
+            return Ok(true);
+        }
+        match self.decoder.job(JobId(body.ddl_job_id))? {
+            Some(job) if !job.effective => {}
+            None if record.id.commit_ts > earlier(watermark, JOB_MILLIS) => return Ok(false),
+            job => self.detector.add_statement(
+                record.id,
+                job.as_ref().map_or("?", |job| &job.schema_name),
+                &query,
+                &[],
+            ),
+        }
+        Ok(true)
+    }
+}

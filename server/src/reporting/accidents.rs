@@ -1,0 +1,64 @@
+//! Shows recent accidents as a metric, so that an alert can name the table and the command.
+
+use std::time::Duration;
+
+use binlog_catalog::accidents::{Accident, Undone};
+use binlog_cli::shell_word;
+use binlog_index::AccidentWatcher;
+
+use crate::context::{Context, SharedContext};
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Each accident is a series in Prometheus, and an alert.
+const MAX_SHOWN: usize = 20;
+
+/// Runs until the pump stops.
+pub(crate) async fn run(context: SharedContext) {
+    let (mut watcher, mut shown) = (None, Vec::new());
+    while context.stop.run_until_cancelled(tokio::time::sleep(POLL_INTERVAL)).await.is_some() {
+        // A large record needs a temporary file, which must not take the last free space.
+        if context.disk.shortage().is_some() {
+            continue;
+        }
+        let (store, index, stop) =
+            (context.store.clone(), context.history.index().clone(), context.stop.clone());
+        let reading = tokio::task::spawn_blocking(move || {
+            let accidents = watcher
+                .get_or_insert_with(|| Box::new(AccidentWatcher::new(store, index)))
+                .advance(&|| stop.is_cancelled());
+            (watcher, accidents)
+        });
+        let Ok((same_watcher, accidents)) = reading.await else { return };
+        watcher = same_watcher;
+        match accidents {
+            Ok(accidents) => shown = show(&context, &accidents, &shown),
+            Err(error) => tracing::warn!(%error, "cannot look for accidents in the newest binlogs"),
+        }
+    }
+}
+
+/// Replaces the series with the labels `old`. Returns the labels of the new ones.
+fn show(context: &Context, accidents: &[Accident], old: &[[String; 6]]) -> Vec<[String; 6]> {
+    let (gauges, mut shown) = (&context.metrics.accidents, Vec::new());
+    for accident in accidents.iter().rev().filter(|accident| accident.undone != Undone::Yes).take(MAX_SHOWN) {
+        let (commit_ts, command) = (accident.record.commit_ts, accident.command(&source_flags(context)));
+        let (cluster, node, what) =
+            (context.cluster.to_string(), context.node.id().to_string(), accident.kind.name().to_owned());
+        let labels = [cluster, node, accident.table.clone(), what, commit_ts.to_string(), command];
+        gauges.with_label_values(&labels).set((commit_ts.ts().physical() / 1000) as i64);
+        shown.push(labels);
+    }
+    for labels in old.iter().filter(|labels| !shown.contains(labels)) {
+        let _ = gauges.remove_label_values(labels);
+    }
+    shown
+}
+
+fn source_flags(context: &Context) -> String {
+    let hosts = context.settings.pd_urls.iter().filter_map(|url| url.rsplit(['/', '@']).next());
+    let source = match &context.settings.cluster_dir {
+        Some(dir) => std::path::absolute(dir).as_ref().unwrap_or(dir).display().to_string(),
+        None => format!("pd://{}", hosts.collect::<Vec<_>>().join(",")),
+    };
+    format!("-from {}", shell_word(&source))
+}
