@@ -85,10 +85,16 @@ binlog_cli::settings! {
             txn: String = text("TSO,…").repeatable(),
         }
         CONFLICTS => {
+            /// Take back only the columns that an UPDATE changed. Later changes of other columns stay, and are
+            /// no conflict.
+            by_column: bool = switch(),
+            /// Also take back, as a whole, the later transactions that changed the same rows, and those that
+            /// depend on them. With -by-column: the same values.
+            with_dependents: bool = switch(),
             /// Also undo rows that changed again later. Those later changes are lost.
             overwrite: bool = switch(),
-            /// In a database: skip rows that changed again later, and undo the rest. Without this flag, such
-            /// rows stop the undo.
+            /// Skip rows that changed again, also while the undo or its script runs, and undo the others. Without
+            /// this flag, such rows stop an undo in a database.
             leave_conflicts: bool = switch(),
             /// Look for conflicting later changes up to this TSO. 0: up to now.
             seen_tso: i64 = integer("TSO").default("0"),
@@ -97,6 +103,8 @@ binlog_cli::settings! {
             /// In a database: check all rows, then commit after this many. 0: all rows in one transaction,
             /// which TiDB refuses above 1 GiB (before version 6.5: 100 MiB).
             batch: i64 = integer("ROWS").default("0"),
+            /// With -batch: change at most this many rows a second. 0: no limit.
+            rate: i64 = integer("ROWS").default("0"),
             /// Only changes that this undo made in the database. In TiDB, each undo prints the command with
             /// this flag.
             of_undo: String = text("ID"),

@@ -7,7 +7,8 @@ use binlog_catalog::Event;
 use binlog_recovery::{
     ActionLog, Activity, ActivitySettings, BackupReport, BackupSettings, Context, DiffReport, DiffSettings,
     DrillReport, DrillSettings, Error, LookSettings, LookSummary, Plan, ProveReport, ProveSettings,
-    RestoreSettings, Summary, TableCopyReport, TableCopySettings, UndoPlan, UndoReport, UndoSettings,
+    RestoreSettings, Summary, TableCopyReport, TableCopySettings, UndoOptions, UndoPlan, UndoReport,
+    UndoSettings,
 };
 use binlog_types::ClockHandle;
 
@@ -60,7 +61,17 @@ pub async fn plan_with_backup(
 
 /// Takes changes back in a database, or writes a script that does.
 pub async fn undo(settings: &UndoSettings, shutdown: impl Future<Output = ()>) -> Result<UndoReport, Error> {
-    let context = context();
+    undo_with(settings, UndoOptions::default(), shutdown).await
+}
+
+/// Like [`undo`], with further choices.
+pub async fn undo_with(
+    settings: &UndoSettings,
+    options: UndoOptions,
+    shutdown: impl Future<Output = ()>,
+) -> Result<UndoReport, Error> {
+    let mut context = context();
+    context.undo = options;
     context.run_until(shutdown, binlog_recovery::undo(settings, &context, &mut ActionLog::new(None))).await
 }
 
@@ -69,7 +80,17 @@ pub async fn plan_undo(
     settings: &UndoSettings,
     shutdown: impl Future<Output = ()>,
 ) -> Result<UndoPlan, Error> {
-    let context = context();
+    plan_undo_with(settings, UndoOptions::default(), shutdown).await
+}
+
+/// Like [`plan_undo`], with further choices.
+pub async fn plan_undo_with(
+    settings: &UndoSettings,
+    options: UndoOptions,
+    shutdown: impl Future<Output = ()>,
+) -> Result<UndoPlan, Error> {
+    let mut context = context();
+    context.undo = options;
     context.run_until(shutdown, binlog_recovery::plan_undo(settings, &context)).await
 }
 

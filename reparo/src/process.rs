@@ -57,6 +57,7 @@ fn run(command: Command, mut task: Task, log: &LogSettings, options: &RunOptions
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let mut context = crate::library::context();
     context.dump_form = options.dump_form.clone();
+    context.undo = options.undo;
     runtime.block_on(async {
         if let (Command::Restore, Task::Restore(settings) | Task::Plan(settings)) = (command, &mut task) {
             *settings = Box::pin(allow_if_harmless(settings)).await?;
@@ -107,8 +108,10 @@ async fn run_task(
             }
             anyhow::ensure!(
                 report.is_complete(),
-                "the undo is incomplete: see GAP, CANNOT UNDO and CONFLICT in the report"
+                "the undo is incomplete: see GAP, CANNOT UNDO and CONFLICT in the report. {}",
+                report.outcome()
             );
+            writeln!(std::io::stderr(), "{}", report.outcome())?;
         }
         Task::Look(settings) => {
             let summary = binlog_recovery::look(settings, context).await?;

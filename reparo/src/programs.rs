@@ -93,6 +93,10 @@ pub(crate) const UNDO: Program = Program {
     examples: &[
         ("Undo one transaction:", "reparo undo -from pd://pd:2379 -txn COMMIT_TS > undo.sql"),
         (
+            "Undo a wrong UPDATE in a busy table:",
+            "reparo undo -from pd://pd:2379 -txn COMMIT_TS -by-column \\\n  -leave-conflicts -into mysql://root@tidb:4000",
+        ),
+        (
             "Undo the deletes of five minutes in one table:",
             "reparo undo -from pd://pd:2379 -table shop.orders \\\n  -start '2026-11-22 12:00' -stop '2026-11-22 12:05' \\\n  -where \"old.state = 'open'\" > undo.sql",
         ),

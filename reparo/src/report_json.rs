@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use binlog_catalog::accidents::{Accident, Undone};
 use binlog_recovery::{
     Activity, DdlSummary, ProveReport, RowCounts, Summary, TableComparison, TableDigest, TransactionSummary,
 };
@@ -24,10 +25,31 @@ pub(crate) fn activity_json(activity: &Activity) -> Value {
     let mut report = summary_json(&activity.summary);
     report["interval_seconds"] = activity.interval.as_secs().into();
     report["tables"] = tables.collect();
+    report["accidents"] =
+        activity.accidents.iter().map(|accident| accident_json(activity, accident)).collect();
     report["destructive_ddls"] = statements.collect();
     report["largest_transactions"] = transactions_json(&activity.largest_transactions);
     report["longest_transactions"] = transactions_json(&activity.longest_transactions);
     report
+}
+
+fn accident_json(activity: &Activity, accident: &Accident) -> Value {
+    let undone = match accident.undone {
+        Undone::No => "no",
+        Undone::Partly => "partly",
+        Undone::Yes => "yes",
+    };
+    json!({
+        "commit_ts": accident.record.commit_ts.to_string(),
+        "time": utc(accident.record.commit_ts.ts()),
+        "kind": accident.kind.name(),
+        "table": accident.table,
+        "rows": accident.rows,
+        "usual_rows": accident.usual_rows,
+        "query": accident.statement,
+        "undone": undone,
+        "command": activity.command_for(accident),
+    })
 }
 
 fn transactions_json(transactions: &[TransactionSummary]) -> Value {

@@ -1,11 +1,12 @@
 //! Encodes values as bytes, for keys and for rows in temporary files.
 //!
-//! Only the same run of the program reads these bytes, so the format may change.
+//! The bytes must stay as they are: the order and the digest of an interrupted undo depend on them.
 
 use binlog_catalog::{JsonBinary, Row, TimeKind, Value};
 use bytes::{Buf, BufMut, Bytes};
 
-pub(crate) fn put_row(out: &mut Vec<u8>, row: &Row) {
+/// Appends the encoding of a row.
+pub fn put_row(out: &mut Vec<u8>, row: &Row) {
     out.put_u32(row.len() as u32);
     for value in row {
         match value {
@@ -76,7 +77,11 @@ pub(crate) fn take_row(input: &mut Bytes) -> Option<Row> {
     if count > input.len() {
         return None;
     }
-    (0..count).map(|_| take_value(input)).collect()
+    let mut row = Vec::with_capacity(count);
+    for _ in 0..count {
+        row.push(take_value(input)?);
+    }
+    Some(row)
 }
 
 fn take_value(input: &mut Bytes) -> Option<Option<Value>> {

@@ -3,7 +3,7 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use binlog_catalog::{Row, Table, TableRef};
+use binlog_catalog::{ChangeKind, Row, Table, TableRef};
 use binlog_types::TableId;
 
 use crate::codec::{is_same_value, put_value};
@@ -40,6 +40,29 @@ impl TableVersion {
         out.extend_from_slice(&self.table.table.id.0.to_be_bytes());
         self.put_identity(&mut out, row);
         out
+    }
+
+    /// Returns the [`row_key`](Self::row_key) of each row that a change concerns, with its images before and after it. An
+    /// update of the key deletes one row, and inserts another.
+    pub fn changed_rows<'a>(
+        &self,
+        kind: &'a ChangeKind,
+    ) -> impl Iterator<Item = (Vec<u8>, Option<&'a Row>, Option<&'a Row>)> + use<'a> {
+        let deletion = |row| Some((self.row_key(row), Some(row), None));
+        let insertion = |row| Some((self.row_key(row), None, Some(row)));
+        let rows = match kind {
+            ChangeKind::Insert(row) => [insertion(row), None],
+            ChangeKind::Delete(row) => [deletion(row), None],
+            ChangeKind::Update { before, after } if !self.is_same_row(before, after) => {
+                [deletion(before), insertion(after)]
+            }
+            // In a keyless table, this update has changed no value.
+            ChangeKind::Update { .. } if self.key.is_none() => [None, None],
+            ChangeKind::Update { before, after } => {
+                [Some((self.row_key(after), Some(before), Some(after))), None]
+            }
+        };
+        rows.into_iter().flatten()
     }
 
     /// Appends bytes that identify a row among the rows of this table.

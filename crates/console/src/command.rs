@@ -5,7 +5,7 @@ use std::fmt;
 use anyhow::bail;
 use binlog_catalog::Event;
 use binlog_cli::{shell_word, without_password};
-use binlog_reparo::{Activity, Flags, Summary, Task, UndoPlan};
+use binlog_reparo::{Activity, Flags, Summary, Task, UndoOptions, UndoPlan};
 use binlog_types::Ts;
 
 use crate::console::Console;
@@ -76,7 +76,10 @@ impl Command {
         let Task::Undo(settings) = self.task(binlog_reparo::Command::Undo).await? else {
             bail!("`{self}` is no undo")
         };
-        Ok(binlog_reparo::plan_undo(&settings, std::future::pending()).await?)
+        let mut options = UndoOptions::default();
+        (options.by_column, options.with_dependents) =
+            (self.scope.by_column == Some(true), self.scope.with_dependents);
+        Ok(binlog_reparo::plan_undo_with(&settings, options, std::future::pending()).await?)
     }
 }
 

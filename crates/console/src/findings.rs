@@ -1,17 +1,19 @@
-//! What stands out in a range: peaks, the largest delete, and DROP and TRUNCATE statements.
+//! What stands out in a range: accidents, peaks of many small transactions, and the largest delete.
 
+use binlog_catalog::accidents::{Accident, AccidentKind, Undone};
 use binlog_monitor::page::Tone;
-use binlog_reparo::{Activity, DdlSummary, TransactionSummary};
+use binlog_reparo::{Activity, TransactionSummary};
 use binlog_types::CommitTs;
 use maud::{Markup, html};
 
 use crate::axis::Axis;
 use crate::peaks::{Kind, MIN_ROWS, Peak};
 use crate::scope::Scope;
-use crate::text;
+use crate::{parts, text};
 
-/// The most peaks in the list, and the most statements.
-const MAX_FINDINGS: usize = 4;
+const MAX_PEAKS: usize = 4;
+/// The list shows so many findings, and folds the others.
+const MAX_SHOWN: usize = 12;
 
 struct Finding {
     tone: Tone,
@@ -21,14 +23,25 @@ struct Finding {
     links: Markup,
 }
 
-/// Lists the findings, the newest first. A small delete comes last.
+/// Lists the findings, the newest first. A small delete, and what was undone, come last.
 pub(crate) fn list(activity: &Activity, peaks: &[Peak<'_>], axis: &Axis, scope: &Scope) -> Markup {
-    let (mut findings, mut causes) = (Vec::new(), Vec::new());
-    for peak in peaks.iter().take(MAX_FINDINGS) {
-        let cause = cause(activity, peak, axis);
-        causes.extend(cause.map(|transaction| transaction.commit_ts));
-        findings.push(of_peak(peak, cause, axis, scope));
-    }
+    let mut findings: Vec<Finding> =
+        activity.accidents.iter().map(|accident| of_accident(accident, activity, scope)).collect();
+    let causes: Vec<CommitTs> = activity.accidents.iter().map(|accident| accident.record.commit_ts).collect();
+    // The peaks of a table with an accident are that accident, and its undo.
+    let is_explained = |peak: &Peak<'_>| {
+        activity
+            .accidents
+            .iter()
+            .any(|accident| accident.table == peak.table && accident.rows > peak.rows / 2)
+    };
+    findings.extend(
+        peaks
+            .iter()
+            .filter(|peak| !is_explained(peak))
+            .take(MAX_PEAKS)
+            .map(|peak| of_peak(peak, axis, scope)),
+    );
     if let Some(delete) =
         activity.largest_delete.as_ref().filter(|delete| !causes.contains(&delete.commit_ts))
     {
@@ -44,13 +57,19 @@ pub(crate) fn list(activity: &Activity, peaks: &[Peak<'_>], axis: &Axis, scope: 
             links: transaction_links(delete, scope),
         });
     }
-    findings.extend(activity.destructive_ddls.iter().rev().take(MAX_FINDINGS).map(of_ddl));
     findings.sort_by_key(|finding| std::cmp::Reverse((finding.tone != Tone::Plain, finding.at)));
-    let more = activity.destructive_ddls.len().saturating_sub(MAX_FINDINGS);
+    let (shown, folded) = findings.split_at(findings.len().min(MAX_SHOWN));
     html! {
-        @if findings.is_empty() {
+        @if shown.is_empty() {
             p.dim { "Nothing stands out: no deleted rows, no DROP or TRUNCATE, and no unusual peak." }
         }
+        (items(shown))
+        @if !folded.is_empty() { details { summary { (text::count(folded.len() as u64, "more finding")) } (items(folded)) } }
+    }
+}
+
+fn items(findings: &[Finding]) -> Markup {
+    html! {
         ul.findings {
             @for Finding { tone, at, what, detail, links } in findings {
                 li class=(tone.class()) {
@@ -59,58 +78,63 @@ pub(crate) fn list(activity: &Activity, peaks: &[Peak<'_>], axis: &Axis, scope: 
                 }
             }
         }
-        @if more > 0 { p.dim { "The line DDL below has " (text::count(more as u64, "more statement")) " like these." } }
     }
 }
 
-/// The transaction that made most of a peak.
-fn cause<'a>(activity: &'a Activity, peak: &Peak<'_>, axis: &Axis) -> Option<&'a TransactionSummary> {
-    let range = axis.range_of(axis.column(peak.start));
-    activity.largest_transactions.iter().chain(&activity.largest_delete).find(|transaction| {
-        range.contains(transaction.commit_ts)
-            && transaction.tables.iter().any(|table| table == peak.table)
-            && peak.kind.of(&transaction.kinds) > peak.rows / 2
-    })
+fn of_accident(accident: &Accident, activity: &Activity, scope: &Scope) -> Finding {
+    let Accident { record, kind, table, rows, usual_rows, statement, undone } = accident;
+    let what = match kind.can_be_undone() {
+        true => html! { (text::count(*rows, kind.name())) " in " code { (table) } },
+        false => html! { code { (statement.chars().take(160).collect::<String>()) } },
+    };
+    let detail = match (undone, kind, usual_rows) {
+        (Undone::Yes, ..) => "This was undone.".to_owned(),
+        (Undone::Partly, ..) => "A part of this was undone.".to_owned(),
+        (_, AccidentKind::DropColumn, _) => "Its values are gone. They need a restore.".to_owned(),
+        _ if !kind.can_be_undone() => "Its rows are in no binlog. They need a restore.".to_owned(),
+        (.., 0) => "One transaction did this. Those of this table are usually much smaller.".to_owned(),
+        _ => format!("One transaction did this. Usual are up to {}.", text::number(*usual_rows)),
+    };
+    let links = match kind {
+        _ if *undone == Undone::Yes => html! {},
+        AccidentKind::Delete | AccidentKind::Update => {
+            let (commit_ts, start_ts) = (record.commit_ts, record.start_ts);
+            let mut known = activity.largest_transactions.iter().chain(&activity.largest_delete);
+            let known = known.find(|other| (other.commit_ts, other.start_ts) == (commit_ts, start_ts));
+            transaction_links(
+                known.unwrap_or(&TransactionSummary { commit_ts, start_ts, ..Default::default() }),
+                scope,
+            )
+        }
+        AccidentKind::DropColumn => html! {
+            @if let Some(command) = activity.command_for(accident) { details { summary { "How to restore" } (parts::command(command)) } }
+        },
+        _ => html! { a.button href=(Scope::at(record.commit_ts).href("/undo")) { "How to restore" } },
+    };
+    Finding {
+        tone: if *undone == Undone::Yes { Tone::Plain } else { Tone::Bad },
+        at: record.commit_ts,
+        what,
+        detail,
+        links,
+    }
 }
 
-fn of_peak(peak: &Peak<'_>, cause: Option<&TransactionSummary>, axis: &Axis, scope: &Scope) -> Finding {
+fn of_peak(peak: &Peak<'_>, axis: &Axis, scope: &Scope) -> Finding {
     let range = axis.range_of(axis.column(peak.start));
-    let usual = match peak.usual {
-        0 => format!("This table usually has no {}s.", peak.kind.name()),
-        rows => format!("Usual are up to {} in {}.", text::number(rows), text::duration(axis.interval)),
-    };
-    let by_others = cause.map_or(peak.rows, |cause| peak.rows.saturating_sub(peak.kind.of(&cause.kinds)));
-    // The usual work of the same interval is not part of the accident.
-    let has_others = by_others > peak.usual.saturating_mul(2);
     let cell = scope.within(range).of_table(peak.table);
     Finding {
         tone: if peak.kind == Kind::Delete { Tone::Bad } else { Tone::Warning },
-        at: cause.map_or(range.after.ts().next().into(), |transaction| transaction.commit_ts),
+        at: range.after.ts().next().into(),
         what: html! { (text::count(peak.rows, peak.kind.name())) " in " code { (peak.table) } },
-        detail: match cause {
-            Some(transaction) => {
-                let rows = text::count(transaction.kinds.total(), "row");
-                let others =
-                    format!(" Other transactions made {}.", text::count(by_others, peak.kind.name()));
-                format!("One transaction changed {rows}.{} {usual}", if has_others { &others } else { "" })
-            }
-            None => usual,
+        detail: match peak.usual {
+            0 => format!("This table usually has no {}s.", peak.kind.name()),
+            rows => format!("Usual are up to {} in {}.", text::number(rows), text::duration(axis.interval)),
         },
         links: html! {
-            @if cause.is_none() && axis.interval.as_secs() > 1 { a.button href=(cell.href("/")) { "Zoom in" } }
-            @if cause.is_none() || has_others { a.button href=(cell.href("/transactions")) { "Show the transactions" } }
-            @if let Some(transaction) = cause { (transaction_links(transaction, scope)) }
+            @if axis.interval.as_secs() > 1 { a.button href=(cell.href("/")) { "Zoom in" } }
+            a.button href=(cell.href("/transactions")) { "Show the transactions" }
         },
-    }
-}
-
-fn of_ddl(ddl: &DdlSummary) -> Finding {
-    Finding {
-        tone: Tone::Bad,
-        at: ddl.commit_ts,
-        what: html! { code { (ddl.statement.chars().take(160).collect::<String>()) } },
-        detail: "Its rows are in no binlog. They need a restore.".to_owned(),
-        links: html! { a.button href=(Scope::at(ddl.commit_ts).href("/undo")) { "How to restore" } },
     }
 }
 

@@ -23,6 +23,10 @@ pub(crate) struct Scope {
     pub(crate) seen_tso: String,
     pub(crate) overwrite: bool,
     pub(crate) allow_gaps: bool,
+    /// `None`: the page Take it back goes by column, and a download does not.
+    pub(crate) by_column: Option<bool>,
+    pub(crate) with_dependents: bool,
+    pub(crate) leave_conflicts: bool,
     /// Which part of a long list to show. This is no flag.
     pub(crate) offset: usize,
 }
@@ -104,7 +108,13 @@ impl Scope {
     }
 
     fn switches(&self) -> impl Iterator<Item = &'static str> {
-        let switches = [("overwrite", self.overwrite), ("allow-gaps", self.allow_gaps)];
+        let switches = [
+            ("overwrite", self.overwrite),
+            ("allow-gaps", self.allow_gaps),
+            ("by-column", self.by_column == Some(true)),
+            ("with-dependents", self.with_dependents),
+            ("leave-conflicts", self.leave_conflicts),
+        ];
         switches.into_iter().filter_map(|(name, is_on)| is_on.then_some(name))
     }
 
@@ -112,6 +122,9 @@ impl Scope {
     pub(crate) fn href(&self, path: &str) -> String {
         let mut query = Serializer::new(String::new());
         query.extend_pairs(self.texts()).extend_pairs(self.switches().map(|name| (name, "true")));
+        if self.by_column == Some(false) {
+            query.append_pair("by-column", "false");
+        }
         if self.offset > 0 {
             query.append_pair("offset", &self.offset.to_string());
         }
@@ -151,6 +164,7 @@ impl Scope {
             before: text(&self.before),
             seen_tso,
             overwrite: self.overwrite,
+            leave_conflicts: self.leave_conflicts,
             allow_gaps: self.allow_gaps || flags.allow_gaps,
             ..flags
         })
@@ -213,6 +227,9 @@ mod tests {
     #[test]
     fn a_page_runs_the_command_that_it_shows() {
         let scope = Scope {
+            by_column: Some(true),
+            with_dependents: false,
+            leave_conflicts: true,
             table: " shop.orders,`a,b`.c".into(),
             key: String::new(),
             condition: "id = 5".into(),

@@ -69,6 +69,7 @@ fn record_id(text: &str) -> Option<RecordId> {
 }
 
 async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
+    let scope = &Scope { by_column: scope.by_column.or(Some(true)), ..scope.clone() };
     let mut plan = match script::plan(console, scope).await {
         Ok(plan) => plan,
         Err(error) if !scope.allow_gaps && error_text(&error).contains("-allow-gaps") => {
@@ -83,7 +84,7 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     let flashbacks = Box::pin(advice_for_losses(&console.settings.window.range, &report.losses)).await;
     // The script and the commands must not take back changes that arrive after this page.
     let mut scope = scope.fixed(report.range.through, console.now())?;
-    if scope.overwrite {
+    if scope.overwrite || scope.with_dependents {
         scope = seen(&report, &scope);
     }
     Ok(html! {
@@ -92,7 +93,9 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
         @for advice in flashbacks { (notice(Tone::Warning, advice)) }
         (problems(&report))
         @if report.changed_rows() > 0 { (effect(&report)) }
+        (method(&report, &scope))
         @if report.conflict_count > 0 { (conflicts(&report, &scope)) }
+        (dependents(&report, &scope))
         @if report.changed_rows() > 0 { (ways(console, &report, &scope)) }
         @if report.changed_rows() > 0 && !hides_values() { (preview(&mut plan)?) }
     })
@@ -177,13 +180,54 @@ fn effect(report: &UndoReport) -> Markup {
     }
 }
 
+/// The choice between columns and whole rows, where it matters.
+fn method(report: &UndoReport, scope: &Scope) -> Markup {
+    let by_column = scope.by_column == Some(true);
+    let other = Scope { by_column: Some(!by_column), ..scope.clone() }.href("/undo");
+    html! {
+        @if !by_column {
+            p.dim { "The undo takes back whole rows. " a href=(other) { "Take back only the changed columns." } }
+        } @else if report.tables.values().any(|rows| rows.updated > 0) {
+            p.dim { "Only the changed columns get their old values. Later changes of the others stay. " a href=(other) { "Take back whole rows." } }
+        }
+    }
+}
+
+fn dependents(report: &UndoReport, scope: &Scope) -> Markup {
+    const MAX_SHOWN: usize = 100;
+    let records: Vec<&RecordId> = match scope.with_dependents {
+        true => report.included_dependents.iter().collect(),
+        false => report.dependents.iter().collect(),
+    };
+    let other = Scope { with_dependents: !scope.with_dependents, seen_tso: String::new(), ..scope.clone() }
+        .href("/undo");
+    html! {
+        @if !records.is_empty() {
+            h2 { @if report.has_more_dependents { "More than " } (text::count(records.len() as u64, "dependent transaction")) }
+            div.bar {
+                span { "They changed the same values later." @if scope.with_dependents { " The undo takes them back as a whole." } }
+                a.button href=(other) { @if scope.with_dependents { "Leave these transactions" } @else { "Include these transactions" } }
+            }
+            div.wide.short tabindex="0" {
+                table {
+                    @for record in records.iter().take(MAX_SHOWN) {
+                        @let rows = Scope::of_transaction(record.commit_ts, record.start_ts).href("/transaction");
+                        tr { td { (text::commit_time(record.commit_ts)) } td { a href=(rows) { "commit_ts " (record.commit_ts) } } }
+                    }
+                }
+            }
+            @if records.len() > MAX_SHOWN { p.dim { "The script names all of them." } }
+        }
+    }
+}
+
 fn conflicts(report: &UndoReport, scope: &Scope) -> Markup {
     let more = report.conflict_count.saturating_sub(report.conflicts.len() as u64);
     html! {
         h2 { (text::count(report.conflict_count, "conflict")) }
         div.bar {
             span { "The undo leaves rows as they are if they changed again later." }
-            a.button href=(Scope { overwrite: true, ..seen(report, scope) }.href("/undo")) { "Undo them, too, and lose the later changes" }
+            a.button href=(Scope { overwrite: true, with_dependents: false, ..seen(report, scope) }.href("/undo")) { "Undo them, too, and lose the later changes" }
         }
         div.wide.short tabindex="0" {
             table.conflicts { @for Conflict { row, history } in &report.conflicts { tr { td { code { (row) } } td { (history) } } } }
@@ -197,7 +241,8 @@ fn ways(console: &Console, report: &UndoReport, scope: &Scope) -> Markup {
     let download = seen(report, scope);
     let file = script::file_name(report, &download);
     let (write, apply) = (Command::new(console, "undo", &download), Command::new(console, "undo", scope));
-    let conflicts: &[&str] = if report.conflict_count > 0 { &["-leave-conflicts"] } else { &[] };
+    let conflicts: &[&str] =
+        if report.conflict_count > 0 && !scope.leave_conflicts { &["-leave-conflicts"] } else { &[] };
     html! {
         h2 { "Run it " span.dim.aside { "This page changes nothing." } }
         div.cards {
@@ -207,7 +252,12 @@ fn ways(console: &Console, report: &UndoReport, scope: &Scope) -> Markup {
                     p { "This console hides values (" code { "-mask" } "), so it writes no SQL." }
                 } @else {
                     p { a #download.button.main href=(download.href("/undo.sql")) { "Download " (file) } }
-                    p { "Then apply it. It commits only if every row is as the binlogs say." }
+                    @if scope.leave_conflicts {
+                        p { "Then apply it. It skips and names the rows that have changed again." }
+                    } @else {
+                        @let lenient = Scope { leave_conflicts: true, ..scope.clone() }.href("/undo");
+                        p { "Then apply it. It commits only if every row is as the binlogs say. " a href=(lenient) { "Skip the others instead." } }
+                    }
                     (parts::command(format!("mysql -h HOST -P 4000 -u USER -p < {file}")))
                 }
             }

@@ -159,11 +159,7 @@ impl Session {
     /// Runs a query. Returns its rows, with all values as text. `None` is NULL.
     pub async fn fetch_texts(&mut self, sql: &str) -> Result<Vec<Vec<Option<String>>>, Error> {
         let rows = match &mut self.backend {
-            Backend::MySql(connection) => connection.fetch(sql).await.and_then(|rows| {
-                rows.iter()
-                    .map(|row: &MySqlRow| (0..row.len()).map(|i| row.try_get_unchecked(i)).collect())
-                    .collect()
-            }),
+            Backend::MySql(connection) => connection.fetch(sql).await.and_then(texts),
             Backend::Sqlite(connection) => {
                 let query = sqlx::raw_sql(AssertSqlSafe(sql.to_owned()));
                 query.fetch_all(&mut **connection).await.and_then(|rows| {
@@ -174,6 +170,16 @@ impl Session {
             }
         };
         rows.map_err(Error::in_statement(sql))
+    }
+
+    /// Like [`Session::fetch_texts`], but tries only once. A new connection would go on outside the open transaction.
+    pub async fn fetch_in_transaction(&mut self, sql: &str) -> Result<Vec<Vec<Option<String>>>, Error> {
+        match &mut self.backend {
+            Backend::MySql(connection) => {
+                connection.fetch_long(sql).await.and_then(texts).map_err(Error::in_statement(sql))
+            }
+            Backend::Sqlite(_) => self.fetch_texts(sql).await,
+        }
     }
 
     /// Runs a query whose result is one number.
@@ -282,4 +288,8 @@ impl Session {
             Backend::Sqlite(connection) => drop(connection.close().await),
         }
     }
+}
+
+fn texts(rows: Vec<MySqlRow>) -> sqlx::Result<Vec<Vec<Option<String>>>> {
+    rows.iter().map(|row| (0..row.len()).map(|i| row.try_get_unchecked(i)).collect()).collect()
 }

@@ -7,12 +7,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fmt, fs};
 
+use binlog_catalog::accidents::{Accident, Detector, Undone};
 use binlog_catalog::ddl::{Statement, StatementEffect};
 use binlog_catalog::{Ddl, Event, SchemaChange, TableKind, Transaction};
 use binlog_range::{CheckedRange, CountedInterval, Counting, RangeSettings, ReadBytes};
 use binlog_render::csv_field;
 use binlog_types::{CommitTs, StartTs, Ts, local_time, utc};
 
+use crate::accidents;
 use crate::advice::{self, SourceFlags};
 use crate::chart::{self, interval_time};
 use crate::context::Context;
@@ -65,6 +67,9 @@ pub struct Activity {
     pub destructive_ddls: Vec<DdlSummary>,
     /// The first and the last of the other DDLs.
     pub other_ddls: Vec<DdlSummary>,
+    /// What may have been a mistake, in commit order.
+    #[doc(hidden)]
+    pub accidents: Vec<Accident>,
     /// The transaction that deleted the most rows. Its `rows` counts only the deleted ones.
     pub largest_delete: Option<TransactionSummary>,
     /// The largest transactions, in descending order of row count.
@@ -115,7 +120,9 @@ pub async fn activity(settings: &ActivitySettings, context: &Context) -> Result<
         let counting = Some(Counting { interval_millis, top: settings.top, ..Counting::default() });
         let counting = counting.filter(|_| settings.range.renames.is_empty());
         let mut reader = range.open_selective_reader(range.range, Vec::new(), counting).await?;
+        let mut detector = Detector::default();
         let each = |event: &Event| {
+            detector.add_event(event);
             activity.add_event(event);
             Ok(true)
         };
@@ -126,6 +133,11 @@ pub async fn activity(settings: &ActivitySettings, context: &Context) -> Result<
         }
         activity.bytes = reader.read_bytes();
         activity.summary.gaps.extend_from_slice(reader.gaps());
+        detector.end_transaction();
+        if activity.bytes.skipped > 0 {
+            Box::pin(accidents::follow_samples(&mut detector, &range, context)).await?;
+        }
+        activity.accidents = detector.accidents();
     }
     if !settings.csv_path.as_os_str().is_empty() {
         activity.write_csv(&settings.csv_path)?;
@@ -134,27 +146,6 @@ pub async fn activity(settings: &ActivitySettings, context: &Context) -> Result<
         chart::draw(&settings.svg_path, activity.interval, &activity.busiest_tables())?;
     }
     Ok(activity)
-}
-
-/// Reads a duration such as `10s`, `1m`, `2h` or `1d`.
-pub fn parse_interval(text: &str) -> Result<Duration, Error> {
-    let invalid = || {
-        Error::Config(format!("-by: {text:?} is not a duration from 1s to 366d, such as 10s, 1m, 2h or 1d"))
-    };
-    let unit = text.chars().last().ok_or_else(invalid)?;
-    let number = text.strip_suffix(unit).unwrap_or_default();
-    let number: u64 = if number.is_empty() { 1 } else { number.parse().map_err(|_| invalid())? };
-    let seconds = match unit {
-        's' => 1,
-        'm' => 60,
-        'h' => 3600,
-        'd' => 86_400,
-        _ => return Err(invalid()),
-    };
-    match number.checked_mul(seconds) {
-        Some(seconds) if (1..=366 * 86_400).contains(&seconds) => Ok(Duration::from_secs(seconds)),
-        _ => Err(invalid()),
-    }
 }
 
 impl Activity {
@@ -258,7 +249,12 @@ impl Activity {
         write!(f, "To bring rows back, run one of these{}:", if can_restore { with_backup } else { "" })?;
         if let Some(TransactionSummary { commit_ts, rows, tables, .. }) = &self.largest_delete {
             let (time, tables) = (local_time(commit_ts.ts()), tables.join(", "));
-            if let Some(undo) = advice::undo(&self.source_flags, commit_ts) {
+            let is_undone = |accident: &Accident| {
+                accident.record.commit_ts == *commit_ts && accident.undone == Undone::Yes
+            };
+            if let Some(undo) =
+                advice::undo(&self.source_flags, commit_ts).filter(|_| !self.accidents.iter().any(is_undone))
+            {
                 write!(
                     f,
                     "\n  undo the transaction that deleted {rows} rows of {tables} ({time}), and keep everything else:"
@@ -282,6 +278,12 @@ impl Activity {
             }
         }
         Ok(())
+    }
+
+    /// The command with which the way back from an accident begins.
+    #[doc(hidden)]
+    pub fn command_for(&self, accident: &Accident) -> Option<String> {
+        accidents::command(accident, &self.source_flags)
     }
 
     /// Adds up the intervals of a table.
@@ -374,6 +376,7 @@ impl fmt::Display for Activity {
             let statement: String = statement.chars().take(MAX_STATEMENT_CHARS).collect();
             writeln!(f, "  {}  commit_ts {commit_ts}  {statement}", local_time(commit_ts.ts()))?;
         }
+        accidents::write(f, &self.accidents, &self.source_flags)?;
         let tables = self.busiest_tables();
         let most_rows = self.tables.values().flat_map(BTreeMap::values).map(RowCounts::total).max();
         let most_rows = most_rows.unwrap_or(1).max(1);
@@ -431,17 +434,6 @@ impl fmt::Display for Activity {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn intervals_are_parsed() {
-        let seconds = |text: &str| parse_interval(text).map(|d| d.as_secs()).ok();
-        assert_eq!(seconds("1m"), Some(60));
-        assert_eq!(seconds("h"), Some(3600));
-        assert_eq!(seconds("10s"), Some(10));
-        for bad in ["", "0s", "5", "1y", "-1m", "99999999999999999999d", "9999d"] {
-            assert_eq!(seconds(bad), None, "{bad}");
-        }
-    }
 
     #[test]
     fn counts_of_pumps_are_added_to_the_interval_that_contains_them() {

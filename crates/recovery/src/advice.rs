@@ -12,7 +12,7 @@ use binlog_types::CommitTs;
 pub(crate) struct SourceFlags {
     text: String,
     /// Whether the source is binlog files of the original drainer.
-    is_files: bool,
+    pub(crate) is_files: bool,
     /// Whether the source is TiKV. Its history is too short to rebuild a table from it.
     pub(crate) is_tikv: bool,
 }

@@ -3,6 +3,8 @@
 use binlog_formats::backup::DumpForm;
 use tokio_util::sync::CancellationToken;
 
+use crate::undo_options::UndoOptions;
+
 /// The surroundings of one task.
 #[derive(Debug, Default)]
 pub struct Context {
@@ -10,6 +12,8 @@ pub struct Context {
     pub dump_form: DumpForm,
     /// [`Format::Csv`](crate::Format::Csv) stands for the CSV that is safe in a spreadsheet.
     pub is_csv_for_spreadsheets: bool,
+    /// How an undo works.
+    pub undo: UndoOptions,
     stop: CancellationToken,
     /// Cancelled when the task first looks at `stop`.
     is_watching: CancellationToken,

@@ -94,7 +94,7 @@ pub async fn diff(settings: &DiffSettings, context: &Context) -> Result<DiffRepo
     let passes = if matches!(format, ChangeFormat::Text(Format::Sql(_))) { SQL_PASSES } else { 1 };
     for pass in 0..passes {
         net_changes.for_each::<Error>(|versions, net| {
-            let difference = compare_images(versions, &mut tables, net);
+            let difference = compare_images(versions, &tables, net);
             if pass == 0 {
                 report.add(&difference);
             }
@@ -142,13 +142,13 @@ fn transaction(commit_ts: CommitTs, chunk: Chunk, changes: Vec<RowChange>) -> Ev
 /// The reason why they cannot be compared.
 fn compare_images(
     versions: &TableVersions,
-    tables: &mut FollowedTables,
+    tables: &FollowedTables,
     net: &NetChange,
 ) -> Result<Option<Difference>, String> {
     let Some(image) = net.after.as_ref().or(net.before.as_ref()) else { return Ok(None) };
     let Some(version) = versions.get(image.version) else { return Ok(None) };
     let table = tables.present_version(version.table.table.id)?.clone();
-    let mut convert = |image: &Option<Image>, exists: bool| {
+    let convert = |image: &Option<Image>, exists: bool| {
         image.as_ref().map(|image| tables.convert_image(versions, image, exists)).transpose()
     };
     let (kind, copies) = if version.key.is_none() {

@@ -31,7 +31,7 @@ fn compare(keyed: bool, changes: Vec<ChangeKind>) -> (Vec<String>, DiffReport) {
         .finish()
         .unwrap()
         .for_each::<Error>(|versions, net| {
-            let difference = compare_images(versions, &mut tables, net);
+            let difference = compare_images(versions, &tables, net);
             report.add(&difference);
             if let Some(difference) = difference.unwrap() {
                 let text = difference.text(net);
@@ -118,7 +118,7 @@ fn a_value_in_an_added_column_is_a_difference() {
     }
     let mut report = DiffReport::default();
     let compare = |versions: &_, net: &_| {
-        report.add(&compare_images(versions, &mut tables, net));
+        report.add(&compare_images(versions, &tables, net));
         Ok::<_, Error>(())
     };
     builder.finish().unwrap().for_each(compare).unwrap();

@@ -7,6 +7,8 @@ use jiff::civil::{Date, date};
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 
+use crate::error::Error;
+
 const DAY_SECONDS: u64 = 86_400;
 const QUARTER_SECONDS: u64 = 900;
 const FIRST_DATE: Date = date(1970, 1, 1);
@@ -70,11 +72,43 @@ fn midnight(date: Date, days: i64, zone: &TimeZone) -> Option<u64> {
     u64::try_from(start.timestamp().as_millisecond()).ok()
 }
 
+/// Reads a duration such as `10s`, `1m`, `2h` or `1d`.
+pub fn parse_interval(text: &str) -> Result<Duration, Error> {
+    let invalid = || {
+        Error::Config(format!("-by: {text:?} is not a duration from 1s to 366d, such as 10s, 1m, 2h or 1d"))
+    };
+    let unit = text.chars().last().ok_or_else(invalid)?;
+    let number = text.strip_suffix(unit).unwrap_or_default();
+    let number: u64 = if number.is_empty() { 1 } else { number.parse().map_err(|_| invalid())? };
+    let seconds = match unit {
+        's' => 1,
+        'm' => 60,
+        'h' => 3600,
+        'd' => 86_400,
+        _ => return Err(invalid()),
+    };
+    match number.checked_mul(seconds) {
+        Some(seconds) if (1..=366 * 86_400).contains(&seconds) => Ok(Duration::from_secs(seconds)),
+        _ => Err(invalid()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use binlog_types::{parse_ts, parse_zone};
 
     use super::*;
+
+    #[test]
+    fn intervals_are_parsed() {
+        let seconds = |text: &str| parse_interval(text).map(|d| d.as_secs()).ok();
+        assert_eq!(seconds("1m"), Some(60));
+        assert_eq!(seconds("h"), Some(3600));
+        assert_eq!(seconds("10s"), Some(10));
+        for bad in ["", "0s", "5", "1y", "-1m", "99999999999999999999d", "9999d"] {
+            assert_eq!(seconds(bad), None, "{bad}");
+        }
+    }
 
     #[test]
     fn intervals_begin_at_local_times() {

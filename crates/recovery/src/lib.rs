@@ -17,6 +17,7 @@
 //! - [`window`]: what can be restored.
 //! - [`drill`]: rehearse a restore.
 
+mod accidents;
 mod action_log;
 mod activity;
 mod advice;
@@ -40,6 +41,7 @@ mod load;
 mod look;
 mod masks;
 mod own_tables;
+mod producer;
 mod progress_bar;
 mod prove;
 mod read_events;
@@ -50,11 +52,11 @@ mod table_copy;
 mod text;
 mod transaction_id;
 mod undo;
+mod undo_options;
 mod window;
 
 pub use action_log::ActionLog;
 pub use action_log::{ActionsSettings, actions};
-pub use activity::parse_interval;
 pub use activity::{Activity, ActivitySettings, DdlSummary, TransactionSummary, activity, deletes_rows};
 pub use advice::source_arguments;
 pub use backup::{BackupReport, BackupSettings, backup};
@@ -68,7 +70,7 @@ pub use drill::{DrillReport, DrillSettings, drill};
 pub use error::Error;
 pub use flashback::advice_for_losses;
 pub use flashback::announce_flashback;
-pub use interval::{end_of_interval, start_of_interval};
+pub use interval::{end_of_interval, parse_interval, start_of_interval};
 pub use load::{plan_with_backup, restore_with_backup};
 pub use look::bytes_text;
 pub use look::{FollowedKey, LookSettings, LookSummary, find_changes, look};
@@ -88,4 +90,5 @@ pub use undo::{
     Conflict, Loss, UndoBuilder, UndoError, UndoPlan, UndoReport, UndoScope, UndoSettings, plan_undo, undo,
     write_undo_script,
 };
+pub use undo_options::UndoOptions;
 pub use window::{BackupWindow, Window, window};

@@ -1,10 +1,12 @@
 //! Asks a destination how many of some rows it has. A check and an undo compare rows in this way, without reading them.
 
-use binlog_catalog::{Row, TableRef};
+use binlog_catalog::{Row, TableRef, Value};
 use binlog_database::{DbKind, Session};
 
 use crate::Error;
 use crate::dml::statement;
+use crate::sql::fingerprints::Fingerprints;
+use crate::sql::json;
 use crate::sql::layout::Layout;
 use crate::sql::pattern::{self, RowPattern};
 use crate::sqlite::rows;
@@ -78,7 +80,8 @@ pub async fn count_by_columns(
     };
     let conditions: Vec<String> = rows_to_find.iter().map(condition).collect();
     let table = statement::quoted_table(&layout);
-    let sql = pattern::count_query(&table, conditions.iter().map(String::as_str), &conditions.join(" OR "));
+    let any = pattern::any_condition(&layout, offsets, rows_to_find.iter().copied(), &conditions);
+    let sql = pattern::count_query(&table, conditions.iter().map(String::as_str), &any);
     let rows = session.fetch_texts(&sql).await?;
     Ok(copy_counts(rows_to_find.len(), rows))
 }
@@ -87,4 +90,49 @@ pub async fn count_by_columns(
 pub async fn count_by_key(session: &mut Session, table: &TableRef, rows: &[&Row]) -> Result<u64, Error> {
     let keys = only_keys(&table.table, rows);
     count_equal(session, table, &keys.iter().collect::<Vec<_>>()).await
+}
+
+/// Counts the copies of many rows of a keyless table. A server reads the table once. Only the rows for whose index and
+/// count `is_expected` is false are then counted again, by their values.
+pub async fn count_keyless(
+    session: &mut Session,
+    table: &TableRef,
+    rows: &[&Row],
+    is_expected: impl Fn(usize, u64) -> bool,
+) -> Result<Vec<u64>, Error> {
+    const ROWS_PER_QUERY: usize = 100;
+    let layout = Layout::new(table).with_kind(session.kind());
+    let mut counts = vec![None; rows.len()];
+    if let Some(prints) = Fingerprints::new(&layout, rows) {
+        counts = prints.counts(&session.fetch_texts(&prints.count_query()).await?);
+    }
+    let is_unsure = |index: &usize| counts[*index].is_none_or(|count| !is_expected(*index, count));
+    let unsure: Vec<usize> = (0..rows.len()).filter(is_unsure).collect();
+    for indexes in unsure.chunks(ROWS_PER_QUERY) {
+        let patterns: Vec<RowPattern<'_>> = indexes.iter().map(|index| rows[*index].into()).collect();
+        let found = count_copies(session, table, &patterns).await?;
+        for ((&index, pattern), mut count) in indexes.iter().zip(&patterns).zip(found) {
+            let has_json = pattern.values.iter().any(|value| matches!(value, Some(Value::Json(_))));
+            if has_json && !is_expected(index, count) {
+                count = count_alone(session, &layout, *pattern, |count| is_expected(index, count)).await?;
+            }
+            counts[index] = Some(count);
+        }
+    }
+    Ok(counts.into_iter().flatten().collect())
+}
+
+/// Counts the copies of a row that the server may take as equal to another one.
+async fn count_alone(
+    session: &mut Session,
+    layout: &Layout,
+    pattern: RowPattern<'_>,
+    is_expected: impl Fn(u64) -> bool,
+) -> Result<u64, Error> {
+    let count = count_matching(session, &layout.table, &[pattern]).await?;
+    let Some(same_types) = json::same_types(layout, pattern.values).filter(|_| !is_expected(count)) else {
+        return Ok(count);
+    };
+    let sql = format!("{} AND {same_types}", pattern::count_any_query(layout, &[pattern]));
+    Ok(session.fetch_number(&sql).await?)
 }

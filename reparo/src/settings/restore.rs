@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use binlog_formats::backup::DumpForm;
-use binlog_recovery::{DestinationSettings, Error, RestoreSettings};
+use binlog_recovery::{DestinationSettings, Error, RestoreSettings, UndoOptions};
 
 use super::output::Env;
 use super::request::{Request, bytes};
@@ -63,6 +63,7 @@ pub(crate) struct RunOptions {
     /// Tables in doubt do not make the restore fail.
     pub(crate) allow_doubts: bool,
     pub(crate) dump_form: DumpForm,
+    pub(crate) undo: UndoOptions,
 }
 
 impl RunOptions {
@@ -76,6 +77,6 @@ impl RunOptions {
         let null = (flags.backup_null != AUTO).then(|| flags.backup_null.clone().into_bytes());
         let max_row_bytes = bytes("backup-max-row", &flags.backup_max_row)?;
         let dump_form = DumpForm { has_escapes, null, max_row_bytes };
-        Ok(RunOptions { allow_doubts: flags.allow_doubts, dump_form })
+        Ok(RunOptions { allow_doubts: flags.allow_doubts, dump_form, undo: UndoOptions::default() })
     }
 }

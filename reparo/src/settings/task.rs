@@ -55,6 +55,8 @@ impl Task {
     /// Loads the settings of `command` from the arguments, the environment, the configuration file and the defaults.
     /// `now` supplies the date for times given without one.
     ///
+    /// The task does not have `-by-column`, `-with-dependents` and `-rate`. Give these to [`undo_with`](crate::undo_with).
+    ///
     /// # Errors
     /// The text to print before exiting: the help, or an error in the settings.
     pub fn load(
@@ -102,7 +104,10 @@ impl Task {
             return Ok((Task::Window(WindowSettings::from_values(values, now)?), RunOptions::default()));
         }
         let flags: Flags = read(values)?;
-        let options = RunOptions::new(&flags)?;
+        let mut options = RunOptions::new(&flags)?;
+        if command == Command::Undo {
+            options.undo = undo::options(&flags)?;
+        }
         Ok((Self::from_flags(command, flags, env, now)?, options))
     }
 

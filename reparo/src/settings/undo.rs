@@ -1,11 +1,14 @@
 //! The settings of `reparo undo`.
 
-use binlog_recovery::{Error, UndoSettings};
+use std::num::NonZeroU32;
+
+use binlog_recovery::{Error, UndoOptions, UndoSettings};
 use binlog_types::CommitTs;
 
 use super::output::{Env, Kind};
 use super::request::Request;
 use super::values::invalid;
+use crate::flags::Flags;
 
 /// Turns the flags into settings.
 ///
@@ -69,4 +72,24 @@ pub(super) fn settings(request: &Request, env: Env) -> Result<UndoSettings, Erro
         );
     }
     Ok(settings)
+}
+
+pub(super) fn options(flags: &Flags) -> Result<UndoOptions, Error> {
+    let Ok(rate) = u32::try_from(flags.rate) else {
+        return invalid(format!("-rate must be from 0 to {} rows a second", u32::MAX));
+    };
+    if rate > 0 && flags.batch == 0 {
+        return invalid(
+            "-rate needs -into and -batch: one slow transaction would only hold its locks for longer",
+        );
+    }
+    if flags.with_dependents && flags.overwrite {
+        return invalid(
+            "-with-dependents takes later transactions back as a whole, -overwrite only in the selected rows: give one of them",
+        );
+    }
+    let mut options = UndoOptions::default();
+    (options.by_column, options.with_dependents) = (flags.by_column, flags.with_dependents);
+    options.rows_per_second = NonZeroU32::new(rate);
+    Ok(options)
 }

@@ -9,7 +9,7 @@ mod temporary_files;
 
 use std::cmp::Reverse;
 
-use binlog_catalog::{ChangeKind, Row, RowChange, TableRef};
+use binlog_catalog::{Row, RowChange, TableRef};
 use binlog_types::CommitTs;
 
 use crate::codec;
@@ -56,30 +56,20 @@ impl NetChangeBuilder {
         let version_id = self.versions.add(&change.table);
         let Some(version) = self.versions.get(version_id) else { return Ok(()) };
         let has_key = version.key.is_some();
-        let key_change = |key, before: Option<_>, after: Option<_>| {
+        for (key, before, after) in version.changed_rows(&change.kind) {
             let added_copies = i64::from(after.is_some()) - i64::from(before.is_some());
-            KeyChange { key, has_key, version_id, before, after, added_copies, commit_ts, is_selected }
-        };
-        match &change.kind {
-            ChangeKind::Insert(row) => self.add_key_change(key_change(version.row_key(row), None, Some(row))),
-            ChangeKind::Delete(row) => self.add_key_change(key_change(version.row_key(row), Some(row), None)),
-            ChangeKind::Update { before, after } => {
-                let (old_key, new_key) = (version.row_key(before), version.row_key(after));
-                if old_key != new_key {
-                    let deletion = key_change(old_key, Some(before), None);
-                    let insertion = key_change(new_key, None, Some(after));
-                    self.add_key_change(deletion)?;
-                    return self.add_key_change(insertion);
-                }
-                // In a keyless table, an equal key means that the update changed no value, so there is nothing to
-                // record.
-                if has_key {
-                    self.add_key_change(key_change(new_key, Some(before), Some(after)))
-                } else {
-                    Ok(())
-                }
-            }
+            self.add_key_change(KeyChange {
+                key,
+                has_key,
+                version_id,
+                before,
+                after,
+                added_copies,
+                commit_ts,
+                is_selected,
+            })?;
         }
+        Ok(())
     }
 
     /// Adds copies of a row to a keyless table. A negative number removes them.

@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use binlog_catalog::{ColumnType, TableBuilder, TableRef, Value};
+use binlog_catalog::{ChangeKind, ColumnType, TableBuilder, TableRef, Value};
 use binlog_types::{SchemaVersion, TableId};
 use proptest::prelude::*;
 

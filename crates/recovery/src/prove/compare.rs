@@ -4,20 +4,22 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use binlog_catalog::{Row, TableRef};
 use binlog_changes::NetChangeBuilder;
+use binlog_changes::codec::row_size;
 use binlog_database::Session;
-use binlog_sink::{Error as SinkError, row_counts};
+use binlog_sink::{Error as SinkError, Fingerprints, row_counts};
 use binlog_types::{CommitTs, TableId};
-use tokio::sync::mpsc;
 
 use super::expected::{ExpectedContents, TableName, table_name};
 use super::report::{ProveReport, TableComparison};
 use crate::error::Error;
+use crate::producer::Producer;
 use crate::row_text::key_text;
 use crate::undo::FollowedTables;
 
 const ROWS_PER_QUERY: usize = 100;
 const MAX_DIFFERENCES: usize = 20;
-const MAX_WAITING_QUERIES: usize = 16;
+/// All chunks end when their rows take this much memory together.
+const MAX_OPEN_BYTES: usize = 16 << 20;
 
 /// A row to look up in the destination.
 #[derive(Debug)]
@@ -44,19 +46,11 @@ pub(super) async fn compare(
     let created_tables = expected.created_tables.clone();
     let required_tables = std::mem::take(&mut expected.required_tables);
     let absent_tables = std::mem::take(&mut expected.absent_tables);
-    let (sender, mut chunks) = mpsc::channel(MAX_WAITING_QUERIES);
-    let reader = tokio::task::spawn_blocking(move || send_rows(expected, &sender));
-    let compared = async {
-        while let Some(chunk) = chunks.recv().await {
-            comparison.compare_rows(&chunk).await?;
-        }
-        Ok::<_, SinkError>(())
-    };
-    let compared = compared.await;
-    drop(chunks);
-    let sent = reader.await.unwrap_or(Err(Error::ReaderPanicked { position }));
-    compared.map_err(Error::sink(position))?;
-    let SentRows { tables, uncompared_rows, incomplete_tables, expected_totals } = sent?;
+    let mut chunks = Producer::start(position, move |send| send_rows(expected, send));
+    while let Some(chunk) = chunks.next().await {
+        comparison.compare_rows(&chunk).await.map_err(Error::sink(position))?;
+    }
+    let SentRows { tables, uncompared_rows, incomplete_tables, expected_totals } = chunks.finish().await?;
     for name in &absent_tables {
         comparison.check_existence(name, false).await.map_err(Error::sink(position))?;
     }
@@ -90,27 +84,56 @@ struct SentRows {
     expected_totals: HashMap<TableId, i64>,
 }
 
-/// Sends the expected rows to `sender` in chunks. The rows of a chunk belong to one table, and either all or none of
-/// them should exist. Call this on a blocking thread, because it may read temporary files.
-fn send_rows(expected: ExpectedContents, sender: &mpsc::Sender<Vec<ExpectedRow>>) -> Result<SentRows, Error> {
+/// Collects the rows that one query can compare: those of a keyless table, or those of another table of which all or none
+/// should exist.
+struct Chunks<'a> {
+    sender: &'a dyn Fn(Vec<ExpectedRow>) -> Result<(), Error>,
+    open: HashMap<(TableName, bool), Vec<ExpectedRow>>,
+    bytes: usize,
+}
+
+impl Chunks<'_> {
+    fn add(&mut self, row: ExpectedRow) -> Result<(), Error> {
+        let max_rows = if row.has_key { ROWS_PER_QUERY } else { Fingerprints::MAX_ROWS };
+        let chunk = self.open.entry((table_name(&row.table), row.has_key && row.copies == 0)).or_default();
+        self.bytes += row_size(&row.row);
+        chunk.push(row);
+        if chunk.len() >= max_rows {
+            self.bytes -= chunk.iter().map(|row| row_size(&row.row)).sum::<usize>();
+            (self.sender)(std::mem::take(chunk))?;
+        }
+        if self.bytes > MAX_OPEN_BYTES { self.send_all() } else { Ok(()) }
+    }
+
+    fn send_all(&mut self) -> Result<(), Error> {
+        self.bytes = 0;
+        self.open.drain().try_for_each(|(_, chunk)| (self.sender)(chunk))
+    }
+}
+
+/// Sends the expected rows in chunks. Call this on a blocking thread, because it may read temporary files.
+fn send_rows(
+    expected: ExpectedContents,
+    sender: &dyn Fn(Vec<ExpectedRow>) -> Result<(), Error>,
+) -> Result<SentRows, Error> {
     let ExpectedContents {
         net_changes,
         limits,
-        mut tables,
+        tables,
         created_tables,
         dropped_tables,
         countable_tables,
         mut uncompared_rows,
         ..
     } = expected;
-    let mut chunks: HashMap<(TableName, bool), Vec<ExpectedRow>> = HashMap::new();
+    let mut chunks = Chunks { sender, open: HashMap::new(), bytes: 0 };
     let (mut incomplete_tables, mut expected_totals) = (HashSet::new(), HashMap::<TableId, i64>::new());
-    let mut receiver_open = true;
+
     let mut net_changes = net_changes.finish()?;
     let altered_keyless_tables = net_changes.versions.altered_keyless_tables();
     let mut altered_keyless_rows = NetChangeBuilder::new(limits);
     net_changes.for_each::<Error>(|versions, net| {
-        let Some(image) = net.after.as_ref().or(net.before.as_ref()).filter(|_| receiver_open) else {
+        let Some(image) = net.after.as_ref().or(net.before.as_ref()) else {
             return Ok(());
         };
         let Some(version) = versions.get(image.version) else { return Ok(()) };
@@ -152,28 +175,16 @@ fn send_rows(expected: ExpectedContents, sender: &mpsc::Sender<Vec<ExpectedRow>>
             Ok(row) => row,
             Err(reason) => return leave_out(reason),
         };
-        let chunk = chunks.entry((table_name(&table), copies == 0)).or_default();
-        chunk.push(ExpectedRow { table, row, has_key, copies });
-        // The copies of a keyless row need a query of their own.
-        if chunk.len() >= if has_key { ROWS_PER_QUERY } else { 1 } {
-            receiver_open = sender.blocking_send(std::mem::take(chunk)).is_ok();
-        }
-        Ok(())
-    })?;
+        chunks.add(ExpectedRow { table, row, has_key, copies })
+})?;
     altered_keyless_rows.finish()?.for_each::<Error>(|versions, net| {
-        let Some(image) = net.after.as_ref().filter(|_| receiver_open) else { return Ok(()) };
+        let Some(image) = net.after.as_ref() else { return Ok(()) };
         let Some(version) = versions.get(image.version) else { return Ok(()) };
         let (table, row) = (version.table.clone(), image.row.clone());
         let copies = u64::try_from(net.added_copies).unwrap_or(0);
-        receiver_open =
-            sender.blocking_send(vec![ExpectedRow { table, row, has_key: false, copies }]).is_ok();
-        Ok(())
+        chunks.add(ExpectedRow { table, row, has_key: false, copies })
     })?;
-    for chunk in chunks.into_values().filter(|chunk| !chunk.is_empty()) {
-        if sender.blocking_send(chunk).is_err() {
-            break;
-        }
-    }
+    chunks.send_all()?;
     Ok(SentRows { tables, uncompared_rows, incomplete_tables, expected_totals })
 }
 
@@ -214,7 +225,7 @@ impl Comparison<'_> {
         Ok(exists)
     }
 
-    /// Compares rows of one table. All of them should exist, or none.
+    /// Compares the rows of one chunk.
     async fn compare_rows(&mut self, rows: &[ExpectedRow]) -> Result<(), SinkError> {
         let Some(first) = rows.first() else { return Ok(()) };
         let name = (first.table.schema.to_string(), first.table.table.name.clone());
@@ -224,6 +235,16 @@ impl Comparison<'_> {
         table.deleted_rows += rows.iter().filter(|row| row.copies == 0).count() as u64;
         if !exists {
             table.different_rows += rows.iter().filter(|row| row.copies > 0).count() as u64;
+            return Ok(());
+        }
+        if !first.has_key {
+            let images: Vec<&Row> = rows.iter().map(|row| &row.row).collect();
+            let is_expected = |index: usize, count| rows[index].copies == count;
+            let counts = row_counts::count_keyless(self.session, &first.table, &images, is_expected).await?;
+            for (row, _) in rows.iter().zip(counts).filter(|(row, count)| row.copies != *count) {
+                self.table(&name).different_rows += 1;
+                self.add_difference(row.describe_difference());
+            }
             return Ok(());
         }
         if count_different(self.session, rows).await? == 0 {
@@ -269,7 +290,7 @@ impl ExpectedRow {
 async fn count_different(session: &mut Session, rows: &[ExpectedRow]) -> Result<u64, SinkError> {
     let Some(first) = rows.first() else { return Ok(0) };
     let images: Vec<&Row> = rows.iter().map(|row| &row.row).collect();
-    if first.copies == 0 && first.has_key {
+    if first.copies == 0 {
         return row_counts::count_by_key(session, &first.table, &images).await;
     }
     let expected: u64 = rows.iter().map(|row| row.copies).sum();

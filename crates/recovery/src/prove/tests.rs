@@ -196,13 +196,12 @@ async fn a_table_that_cannot_be_followed_is_named() {
     for server in applied(&events).await {
         let report = prove_on(&events, &server).await;
         let notes = report.notes.join("\n");
-        assert!(
-            notes.contains("d.keyed: DDL converted TIMESTAMP columns") && notes.contains("+08:00 and UTC"),
-            "{notes}"
-        );
+        // Each conversion has the time zone of its own DDL.
+        let keyed = &report.comparisons.as_ref().unwrap()["d.keyed"];
+        assert_eq!((keyed.expected_rows, keyed.different_rows), (1, 0), "{report}");
         assert!(notes.contains("d.bare: its key changed from no key to (id)"), "{notes}");
         assert!(!notes.contains("undo"), "{notes}");
-        assert!(report.verdict().contains("2 row(s) were NOT compared"), "{}", report.verdict());
+        assert!(report.verdict().contains("1 row(s) were NOT compared"), "{}", report.verdict());
     }
 }
 

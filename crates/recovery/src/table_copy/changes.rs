@@ -6,18 +6,19 @@ use std::time::Duration;
 use binlog_catalog::sql::{Token, tokens};
 use binlog_catalog::{Ddl, Event, Row, SchemaChange, TableFilter, TableKind, TableRef, Transaction};
 use binlog_range::{Bounds, CheckedRange, RangeSettings, Renames, RequiredNames};
-use binlog_sink::GuardedChange;
+use binlog_sink::{Guard, GuardedChange};
 use binlog_snapshot::SnapshotReader;
 use binlog_types::{CommitTs, SourceGap, local_time};
 use tokio::time::Instant;
 
+use super::chunks::{ChangeChunks, in_chunks};
 use super::settings::TableCopySettings;
 use crate::context::Context;
 use crate::counts::RowCounts;
 use crate::error::Error;
 use crate::flashback;
 use crate::read_events::read_events;
-use crate::undo::{ChangeChunks, Conflict, UndoBuilder, UndoPlan, UndoScope};
+use crate::undo::{Conflict, UndoBuilder, UndoPlan, UndoScope};
 
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 /// The requested moment may be at most this far ahead of the newest binlog.
@@ -80,7 +81,7 @@ impl LaterChanges {
         }
         let filter = settings.range.tables.clone();
         let scope = UndoScope { range, filter: filter.clone(), ..UndoScope::default() };
-        let mut undo = UndoBuilder::new(scope, settings.memory.clone());
+        let mut undo = UndoBuilder::with_net_changes(scope, settings.memory.clone());
         let (mut created_tables, mut replacement) = (HashSet::new(), None);
         if !range.is_empty() {
             let mut reader = checked_range.open_reader().await?;
@@ -136,7 +137,7 @@ impl LaterChanges {
             tracing::info!("comparing {total} changed rows with the live tables");
         }
         let mut plan = self.plan;
-        let mut chunks = ChangeChunks::new(self.through, move |each| {
+        let mut chunks = in_chunks(self.through, move |each| {
             plan.for_each_change(|net, change| {
                 // The undo plan deletes and reinserts some rows. Check each such row only once.
                 let is_inserted_again = change.expected.is_none() && net.after.is_some();
@@ -144,7 +145,7 @@ impl LaterChanges {
             })?;
             plan.for_each_unchanged_row(|table, row| {
                 let (table, wanted) = (table.clone(), Some(row.clone()));
-                each(GuardedChange { table, expected: Some(row), wanted, copies: 1 })
+                each(GuardedChange { table, expected: Some(row), wanted, copies: 1, guard: Guard::Row })
             })?;
             Ok(plan)
         });
@@ -178,7 +179,7 @@ impl LaterChanges {
     /// Returns the changes to apply to the copy. All deletes come first, to avoid duplicate-key errors.
     pub(super) fn into_chunks(self) -> ChangeChunks<()> {
         let mut plan = self.plan;
-        ChangeChunks::new(self.through, move |each| plan.for_each_change(|_, change| each(change)))
+        in_chunks(self.through, move |each| plan.for_each_change(|_, change| each(change)))
     }
 }
 

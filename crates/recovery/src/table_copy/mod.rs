@@ -8,6 +8,7 @@
 //! complete.
 
 mod changes;
+mod chunks;
 mod report;
 mod settings;
 

@@ -1,48 +1,32 @@
 //! Collects the changes of a range, and what happened to the same rows afterwards.
 
-use binlog_catalog::{Ddl, Event, RowChange, SchemaChange, TableFilter, Transaction};
-use binlog_changes::{MemoryLimits, NetChangeBuilder};
-use binlog_types::{CommitTs, Range, StartTs};
+use binlog_catalog::{Ddl, Event, RowChange, SchemaChange, Transaction};
+use binlog_changes::{MemoryLimits, NetChangeBuilder, RowHistories};
+use binlog_types::{CommitTs, StartTs};
 
-use super::plan::UndoPlan;
+use super::history::Role;
+use super::plan::{PlanRows, UndoPlan};
 use super::report::{Loss, UndoReport};
+use super::rows::Rules;
+use super::selector::{Selector, UndoScope, record_of};
 use super::tables::FollowedTables;
-use super::undo_table::is_part_of_undo;
-use crate::change_filter::ChangeFilter;
-use crate::condition::Condition;
 use crate::error::Error;
 use crate::transaction_id::TransactionId;
 
-/// Selects the changes to undo. A change must meet all conditions.
-#[derive(Debug, Default)]
-pub struct UndoScope {
-    /// It committed in this range.
-    pub range: Range,
-    /// This filter selects the name that its table had at commit time.
-    pub filter: TableFilter,
-    /// Its transaction has one of these as start_ts or commit_ts. Empty: any transaction.
-    pub transactions: Vec<TransactionId>,
-    /// This condition holds for the row before or after the change.
-    pub condition: Option<Condition>,
-    /// Its transaction is a part of the undo with this id.
-    pub undo_id: Option<String>,
-    /// Whether to also undo rows that changed again later.
-    pub overwrite_conflicts: bool,
+#[derive(Debug)]
+enum Collector {
+    Histories(RowHistories),
+    Net(NetChangeBuilder),
 }
 
 /// Builds an [`UndoPlan`] from the events of the range and all later events.
 #[derive(Debug)]
 pub struct UndoBuilder {
-    range: Range,
-    filter: TableFilter,
-    overwrite_conflicts: bool,
-    change_filter: ChangeFilter,
+    pub(super) selector: Selector,
+    pub(super) rules: Rules,
     /// The transactions of the scope of which nothing was selected so far.
     pub(super) unseen_transactions: Vec<TransactionId>,
-    undo_id: Option<String>,
-    /// Whether the current transaction belongs to the undo `undo_id`. Always true without an `undo_id`.
-    is_of_undo: bool,
-    net_changes: NetChangeBuilder,
+    rows: Collector,
     tables: FollowedTables,
     pub(super) report: UndoReport,
 }
@@ -50,18 +34,23 @@ pub struct UndoBuilder {
 impl UndoBuilder {
     /// Starts without any events.
     pub fn new(scope: UndoScope, limits: MemoryLimits) -> Self {
-        let report = UndoReport::new(scope.range);
+        Self::with(scope, Collector::Histories(RowHistories::new(&limits)))
+    }
+
+    /// Keeps only the net change of each row. That takes less space if rows change often, but knows neither columns nor
+    /// later transactions.
+    pub(crate) fn with_net_changes(scope: UndoScope, limits: MemoryLimits) -> Self {
+        Self::with(scope, Collector::Net(NetChangeBuilder::new(limits)))
+    }
+
+    fn with(scope: UndoScope, rows: Collector) -> Self {
         UndoBuilder {
-            range: scope.range,
-            filter: scope.filter,
-            overwrite_conflicts: scope.overwrite_conflicts,
+            rules: Rules { overwrite_conflicts: scope.overwrite_conflicts, ..Rules::default() },
             unseen_transactions: scope.transactions.clone(),
-            change_filter: ChangeFilter::new(scope.transactions, scope.condition),
-            is_of_undo: scope.undo_id.is_none(),
-            undo_id: scope.undo_id,
-            net_changes: NetChangeBuilder::new(limits),
+            rows,
             tables: FollowedTables::default(),
-            report,
+            report: UndoReport::new(scope.range),
+            selector: Selector::new(scope, &[]),
         }
     }
 
@@ -72,35 +61,35 @@ impl UndoBuilder {
     pub fn add_event(&mut self, event: &Event) -> Result<(), Error> {
         match event {
             Event::Ddl(ddl) => {
-                // An undo never executes DDL, so ignore the DDLs when taking an undo back.
-                let is_in_range = self.undo_id.is_none()
-                    && self.range.contains(ddl.commit_ts)
-                    && self.change_filter.selects_transaction(ddl.start_ts, ddl.commit_ts);
+                let is_in_range = self.selector.selects_ddl(ddl);
                 if is_in_range {
                     self.mark_seen(ddl.start_ts, ddl.commit_ts);
                     self.add_unknown_losses(ddl);
                 }
-                self.tables.add_ddl(ddl, is_in_range, &self.filter, &mut self.report);
+                self.tables.add_ddl(ddl, is_in_range, &self.selector.filter, &mut self.report);
                 Ok(())
             }
             Event::Transaction(txn) => {
-                // Only the first chunk of a large transaction contains the id of the undo.
-                if let Some(id) = self.undo_id.as_ref().filter(|_| txn.chunk.before == 0) {
-                    self.is_of_undo = is_part_of_undo(txn, id);
-                }
+                self.selector.begin(txn);
                 txn.changes.iter().try_for_each(|change| self.add_change(txn, change))
             }
         }
     }
 
     fn add_change(&mut self, txn: &Transaction, change: &RowChange) -> Result<(), Error> {
-        let is_selected = self.selects(txn, change)?;
+        let role = self.selector.role(txn, change)?;
+        let is_selected = role == Role::Selected;
         if is_selected {
             self.report.add_selected(txn.commit_ts);
             self.mark_seen(txn.start_ts, txn.commit_ts);
         }
         self.tables.add_change(change, is_selected);
-        Ok(self.net_changes.add_change(txn.commit_ts, change, is_selected)?)
+        match &mut self.rows {
+            _ if !self.tables.follows(change.table.table.id) => {}
+            Collector::Histories(rows) => rows.add(record_of(txn), change, role as u8, is_selected)?,
+            Collector::Net(rows) => rows.add_change(txn.commit_ts, change, is_selected)?,
+        }
+        Ok(())
     }
 
     /// If a range begins with a DROP DATABASE, the reader starts with the schema after it, and does not know the tables.
@@ -110,7 +99,7 @@ impl UndoBuilder {
         for change in ddl.changes.iter().filter(|_| is_first) {
             if let SchemaChange::DropDatabase { database, tables } = change
                 && tables.is_empty()
-                && self.filter.needs_database(&database.name)
+                && self.selector.filter.needs_database(&database.name)
             {
                 let (table, cause) =
                     (crate::flashback::full_name(&database.name, "*"), "was dropped with its database");
@@ -123,26 +112,24 @@ impl UndoBuilder {
         self.unseen_transactions.retain(|id| !id.names(start_ts, commit_ts));
     }
 
-    fn selects(&mut self, txn: &Transaction, change: &RowChange) -> Result<bool, Error> {
-        let table = &change.table;
-        let is_in_scope = self.is_of_undo
-            && self.range.contains(txn.commit_ts)
-            && self.filter.allows(&table.schema, &table.table.name);
-        if is_in_scope { self.change_filter.selects(txn, change) } else { Ok(false) }
-    }
-
     /// Plans the undo. All events up to `through` must have been added.
     ///
     /// # Errors
     /// If temporary files cannot be read.
     pub fn finish(mut self, through: CommitTs) -> Result<UndoPlan, Error> {
         // If the range has no start, only `-txn` or `-where` tell when the mistake was.
-        self.report.restore_before = match (self.range.after, self.report.first_selected) {
-            (CommitTs::ZERO, first) => first.filter(|_| !self.change_filter.selects_all()),
+        self.report.restore_before = match (self.selector.range.after, self.report.first_selected) {
+            (CommitTs::ZERO, first) => first.filter(|_| !self.selector.change_filter.selects_all()),
             (after, _) => Some(after.ts().next().into()),
         };
         self.report.conflicts_through = through;
         self.tables.add_notes(&mut self.report);
-        UndoPlan::new(self.net_changes.finish()?, self.tables, self.report, self.overwrite_conflicts)
+        self.rules.has_unseen_run = !self.selector.unseen_runs.is_empty();
+        self.report.included_dependents = self.selector.dependents.into_iter().collect();
+        let rows = match self.rows {
+            Collector::Histories(rows) => PlanRows::Histories(rows),
+            Collector::Net(rows) => PlanRows::Net(rows.finish()?),
+        };
+        UndoPlan::new(rows, self.tables, self.report, self.rules)
     }
 }

@@ -3,25 +3,41 @@
 //! An interrupted undo in parts saves its range, and reads the same binlogs again when it resumes. So it plans the same
 //! changes, and can skip those that are done.
 
+use std::sync::Arc;
+
 use binlog_catalog::TableRef;
 use binlog_database::{Destination, Session};
 use binlog_range::RangeSettings;
 use binlog_types::{ClusterId, CommitTs, TlsConfig};
+use parking_lot::Mutex;
 
+use super::digest::is_version_1;
 use super::error::UndoError;
+use super::foreign_keys;
 use super::part_check::check_plan;
 use super::part_plan::PartPlan;
 use super::part_writer::PartWriter;
 use super::plan::UndoPlan;
 use super::progress::{UndoProgress, nothing_changed, selection_text};
 use super::report::UndoReport;
+use super::row_writer::OnConflict;
 use super::settings::UndoSettings;
 use super::undo_table::UndoTable;
-use super::{foreign_keys, one_transaction};
 use crate::advice;
 use crate::context::Context;
 use crate::error::Error;
 use crate::live::is_source;
+
+/// What the database knows of the same undo.
+#[derive(Debug, Default)]
+pub(super) struct Past {
+    /// The position up to which the interrupted run checked for conflicts. `None`: no run was interrupted.
+    pub(super) conflicts_through: Option<CommitTs>,
+    /// The interrupted run has version 1 of the digest.
+    pub(super) has_first_digest: bool,
+    /// The ids of the runs that came to their end, but left some rows.
+    pub(super) earlier_runs: Vec<String>,
+}
 
 /// An undo in a database, before its plan is known.
 #[derive(Debug)]
@@ -29,6 +45,8 @@ pub(super) struct UndoInDatabase {
     table: UndoTable,
     /// The undo that this one resumes.
     interrupted: Option<UndoProgress>,
+    /// The runs whose rest this one does.
+    earlier_runs: Vec<UndoProgress>,
     /// The undo that this one takes back, and how many of its changes are done.
     taken_back: Option<(String, u64)>,
     /// The database's current TSO. Only set if the database is TiDB and this undo takes another one back.
@@ -48,10 +66,17 @@ impl UndoInDatabase {
         if !settings.dry_run {
             table.create_and_lock().await?;
         }
-        let interrupted = match settings.restart {
-            true => None,
-            false => find_interrupted(&mut table, settings).await?,
+        let (interrupted, mut earlier_runs) = match settings.restart {
+            true => (None, Vec::new()),
+            false => (
+                find_interrupted(&mut table, settings).await?,
+                table.read_runs_with_rest(&settings.selection_text).await?,
+            ),
         };
+        // A run with this digest has planned all rows, whatever came before it.
+        if interrupted.as_ref().is_some_and(|undo| is_version_1(&undo.plan_digest)) {
+            earlier_runs.clear();
+        }
         let (mut taken_back, mut present_ts) = (None, None);
         if let Some(id) = &settings.undo_id {
             // Read the progress before the TSO. If the other undo commits more parts afterwards, `save_start` detects
@@ -61,23 +86,33 @@ impl UndoInDatabase {
                 present_ts = Some(read_present_ts(&mut table.session).await?);
             }
         }
-        Ok(UndoInDatabase { table, interrupted, taken_back, present_ts, has_own_binlogs: false })
+        Ok(UndoInDatabase {
+            table,
+            interrupted,
+            earlier_runs,
+            taken_back,
+            present_ts,
+            has_own_binlogs: false,
+        })
     }
 
-    /// Returns the range to read: that of the interrupted undo, if there is one.
+    /// Returns the range to read: that of the first run, if this is not it.
     pub(super) fn range(&self, requested: &RangeSettings) -> RangeSettings {
         let mut range = requested.clone();
         let stop = &mut range.bounds.through;
-        *stop = match &self.interrupted {
+        *stop = match self.interrupted.as_ref().or(self.earlier_runs.first()) {
             Some(undo) => Some(undo.through),
             None => stop.or(self.present_ts),
         };
         range
     }
 
-    /// Returns the position up to which the interrupted undo checked for conflicts.
-    pub(super) fn resumed_conflicts_through(&self) -> Option<CommitTs> {
-        self.interrupted.as_ref().map(|undo| undo.conflicts_through)
+    pub(super) fn past(&self) -> Past {
+        Past {
+            conflicts_through: self.interrupted.as_ref().map(|undo| undo.conflicts_through),
+            has_first_digest: self.interrupted.as_ref().is_some_and(|undo| is_version_1(&undo.plan_digest)),
+            earlier_runs: self.earlier_runs.iter().map(|undo| undo.id.clone()).collect(),
+        }
     }
 
     /// Wraps `error` with a description of what the interrupted undo has already changed.
@@ -107,128 +142,103 @@ impl UndoInDatabase {
         context: &Context,
     ) -> Result<UndoReport, Error> {
         foreign_keys::add_notes(&mut self.table.session, plan.report_mut()).await;
-        match settings.batch_rows {
-            None if !settings.dry_run => Box::pin(self.run_in_one_transaction(plan, settings, context)).await,
-            rows_per_part => Box::pin(self.run_in_parts(plan, settings, rows_per_part, context)).await,
-        }
-    }
-
-    /// Undoes everything in one transaction. The first row that is not as expected stops it.
-    async fn run_in_one_transaction(
-        mut self,
-        plan: UndoPlan,
-        settings: &UndoSettings,
-        context: &Context,
-    ) -> Result<UndoReport, Error> {
-        let mut report = plan.report().clone();
-        let total = report.changed_rows();
-        if total == 0 {
-            self.table.session.close().await;
-            return Ok(report);
-        }
-        if let Some(warning) = plan.size_warning() {
+        if let Some(warning) = plan.size_warning().filter(|_| settings.batch_rows.is_none()) {
             tracing::warn!("{warning}");
         }
-        let started = async {
-            check_columns(&mut self.table.session, plan.reinserted_tables()).await?;
-            let undo = self.new_undo(&report, settings, String::new(), total).await?;
-            self.start(&undo, settings).await?;
-            Ok::<_, Error>(undo)
-        };
-        let mut undo = Box::pin(started).await.map_err(nothing_changed)?;
-        let written = Box::pin(one_transaction::write(plan, &mut self.table, &mut undo, context)).await;
-        written.map_err(|error| undo.explain(error, ""))?;
-        self.table.session.close().await;
-        report.finish(undo.take_back);
-        Ok(report)
-    }
-
-    /// Checks all rows, and then undoes the changes in parts. With `skip_conflicts`, only a dry run checks first. A
-    /// real run detects changed rows while it commits their part, because other clients may change rows at any time.
-    async fn run_in_parts(
-        mut self,
-        plan: UndoPlan,
-        settings: &UndoSettings,
-        rows_per_part: Option<usize>,
-        context: &Context,
-    ) -> Result<UndoReport, Error> {
-        let mut report = plan.report().clone();
-        let mut plan = PartPlan::new(plan, rows_per_part.is_some()).map_err(|error| self.explain(error))?;
+        plan.rules.skip_conflicts = settings.skip_conflicts;
+        let (mut report, on_conflict) = (plan.report().clone(), OnConflict::of(plan.rules));
+        let mut plan =
+            PartPlan::new(plan, settings.batch_rows.is_some()).map_err(|error| self.explain(error))?;
         let resumed = self.interrupted.take();
         let is_resumed = resumed.is_some();
         let mut undo = match resumed {
             Some(undo) if undo.plan_digest == plan.digest => undo,
             Some(undo) => return Err(undo.explain(UndoError::PlanChanged.into(), "")),
             None => {
-                let undo = self.new_undo(&report, settings, plan.digest.clone(), plan.rows.total()).await;
+                let undo = self.new_undo(&report, settings, &plan).await;
                 undo.map_err(nothing_changed)?
             }
         };
+        undo.left_out = report.left_rows();
         report.add_skipped_before(undo.skipped);
-        if undo.total == 0 {
-            self.table.session.close().await;
-            return Ok(report);
-        }
-        let rows = plan.rows;
-        if settings.dry_run || !settings.skip_conflicts {
+        let (rows, reinserted_tables) = (plan.rows, std::mem::take(&mut plan.reinserted_tables));
+        let explain = |undo: &UndoProgress, error| undo.explain(error, &rows.rest_text(undo.done));
+        let plan = Arc::new(Mutex::new(plan));
+
+        // One transaction needs no check, because it can roll back. With `skip_conflicts`, a check would only be out of date.
+        if undo.total > 0 && (settings.dry_run || settings.batch_rows.is_some() && !settings.skip_conflicts) {
             tracing::info!("checking {} rows", undo.total - undo.done);
-            let session = &mut self.table.session;
+            let findings = if settings.dry_run { &mut report } else { &mut UndoReport::default() };
             let checked = tokio::select! {
-                () = context.stopped() => Err(UndoError::Signal.into()),
-                checked = check_plan(plan, session, undo.done, settings.skip_conflicts, &mut report) => checked,
+            () = context.stopped() => Err(UndoError::Signal.into()),
+            checked = Box::pin(check_plan(&plan, &mut self.table.session, undo.done, on_conflict, findings)) => checked,
             };
-            plan = checked.map_err(|error| undo.explain(error, &rows.rest_text(undo.done)))?;
+            checked.map_err(|error| explain(&undo, error))?;
         }
-        let Some(rows_per_part) = rows_per_part.filter(|_| !settings.dry_run) else {
+        if settings.dry_run || undo.total == 0 {
             self.table.session.close().await;
-            return Ok(report);
-        };
-        let started = async {
-            check_columns(&mut self.table.session, &plan.exchanging_tables).await?;
-            if !is_resumed {
-                return self.start(&undo, settings).await;
+            if !settings.dry_run {
+                report.finish(String::new());
             }
-            // A reconnect releases the lock, so another reparo may have resumed this undo in the meantime.
-            self.table.lock().await?;
-            self.table.settle(&mut undo).await
-        };
-        let started: Result<(), Error> = Box::pin(started).await;
-        started.map_err(|error| undo.explain(error, &rows.rest_text(undo.done)))?;
-        let UndoProgress { done, total, .. } = undo;
-        if is_resumed {
-            tracing::info!("resuming: {done} of {total} changes are done (-restart starts anew)");
-        } else {
-            let take_back = undo.take_back_text(". To stop and");
-            tracing::info!("undoing {total} changes, {rows_per_part} in a transaction{take_back}");
+            return Ok(report);
         }
-        let mut writer =
-            PartWriter { table: self.table, undo, skip_conflicts: settings.skip_conflicts, report };
-        let result = writer.write_all(plan, rows_per_part, context).await;
+
+        check_columns(&mut self.table.session, &reinserted_tables)
+            .await
+            .map_err(|error| explain(&undo, error))?;
+        report.included_lines().for_each(|line| tracing::warn!("{line}"));
+        let started = Box::pin(self.start(&mut undo, is_resumed, settings)).await;
+        started.map_err(|error| explain(&undo, error))?;
+        let mut writer = PartWriter { table: self.table, undo, on_conflict, report, plan };
+        let result = writer.write_all(settings.batch_rows, context).await;
         let PartWriter { table, undo, mut report, .. } = writer;
-        result.map_err(|error| undo.explain(error, &rows.rest_text(undo.done)))?;
+        result.map_err(|error| explain(&undo, error))?;
         table.session.close().await;
         report.finish(undo.take_back);
         Ok(report)
     }
 
-    /// Records the start of the undo in the undo table.
-    async fn start(&mut self, undo: &UndoProgress, settings: &UndoSettings) -> Result<(), Error> {
-        // Lock again, because a reconnect since `open` would have released the lock.
+    /// Records the start of the undo in the undo table, or reads there how far it is.
+    async fn start(
+        &mut self,
+        undo: &mut UndoProgress,
+        is_resumed: bool,
+        settings: &UndoSettings,
+    ) -> Result<(), Error> {
+        // A reconnect since `open` would have released the lock, so another reparo may have run in the meantime.
         self.table.lock().await?;
-        self.table.save_start(undo, self.taken_back.as_ref(), settings.restart).await
+        if is_resumed {
+            self.table.settle(undo).await?;
+            tracing::info!(
+                "resuming: {} of {} changes are done (-restart starts anew)",
+                undo.done,
+                undo.total
+            );
+            return Ok(());
+        }
+        self.table.save_start(undo, self.taken_back.as_ref(), settings.restart).await?;
+        if !undo.earlier_runs.is_empty() {
+            tracing::info!("this undo has run before: doing what it has left");
+        }
+        if let Some(rows) = settings.batch_rows {
+            let take_back = undo.take_back_text(". To stop and");
+            tracing::info!("undoing {} changes, {rows} in a transaction{take_back}", undo.total);
+        }
+        Ok(())
     }
 
     async fn new_undo(
         &mut self,
         report: &UndoReport,
         settings: &UndoSettings,
-        plan_digest: String,
-        total: u64,
+        plan: &PartPlan,
     ) -> Result<UndoProgress, Error> {
+        let (plan_digest, total, by_column) =
+            (plan.digest.clone(), plan.rows.total(), plan.plan.rules.options.by_column);
         let ids = self.table.session.fetch_texts("SELECT UUID()").await;
         let ids = ids.map_err(|source| UndoError::Table { source: source.into() })?;
         let id = ids.into_iter().flatten().flatten().next().unwrap_or_default();
-        let take_back = match &settings.database {
+        let mut take_back = match &settings.database {
             // All commits of the undo come after `conflicts_through`, so the command can start there.
             Some(Destination::MySql(server)) if self.has_own_binlogs => advice::take_undo_back(
                 &report.source_flags,
@@ -239,6 +249,9 @@ impl UndoInDatabase {
             ),
             _ => String::new(),
         };
+        if by_column && !take_back.is_empty() {
+            take_back += " -by-column";
+        }
         Ok(UndoProgress {
             id,
             selection: settings.selection_text.clone(),
@@ -247,6 +260,7 @@ impl UndoInDatabase {
             plan_digest,
             total,
             take_back,
+            earlier_runs: self.past().earlier_runs,
             ..UndoProgress::default()
         })
     }

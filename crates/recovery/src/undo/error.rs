@@ -48,7 +48,7 @@ pub enum UndoError {
     /// A row to undo does not have the values of its last binlog.
     #[error(
         "{row} is not as the binlogs say: a statement of the undo finds {found} such rows, expected {expected}. If somebody has just changed the row, run \
-         the command again. If no binlog shows the change, correct the row by hand, or exclude it with -where. With -batch, -leave-conflicts skips it; \
+         the command again. If no binlog shows the change, correct the row by hand, or exclude it with -where. -leave-conflicts skips it; \
          statement: {statement}"
     )]
     RowChanged {
@@ -63,7 +63,7 @@ pub enum UndoError {
     },
     /// The undo would restore a key or a unique value that another row now holds.
     #[error(
-        "cannot undo the change of {row}: {reason}. Change that row, or exclude this one with -where. With -batch, -leave-conflicts skips it. \
+        "cannot undo the change of {row}: {reason}. Change that row, or exclude this one with -where. -leave-conflicts skips it. \
          Together with -dry-run, this flag lists all such rows"
     )]
     UniqueValueTaken {
@@ -147,7 +147,7 @@ pub enum UndoError {
     },
     /// The resumed undo planned different changes than the interrupted run, although it read the same binlogs.
     #[error(
-        "the changes to undo are not the same as at the start. Use the same version of reparo, the same -memory and the same -overwrite"
+        "the changes to undo are not the same as at the start. Use the same -memory, -overwrite, -by-column and -with-dependents"
     )]
     PlanChanged,
     /// Too many rows of an undo with `-batch` must change in one transaction.
@@ -178,6 +178,14 @@ pub enum UndoError {
         "another reparo has taken over, or the database has lost its last transactions in a crash. If another reparo runs, wait until it ends"
     )]
     TakenOver,
+    /// The keys of the rows that `-with-dependents` follows do not fit into memory.
+    #[error(
+        "the changes and their dependents need more than -memory ({limit}). Add -by-column, which finds fewer dependents, or raise -memory"
+    )]
+    TooManyDependents {
+        /// The value of `-memory`.
+        limit: ByteSize,
+    },
     /// A signal ended the undo.
     #[error("a signal ended the undo")]
     Signal,

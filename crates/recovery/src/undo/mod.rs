@@ -4,31 +4,40 @@
 //! range. A row that changed again there is a conflict: the report lists it, and by default the row is left unchanged.
 //! Every statement is guarded by the row's expected current values, so it never overwrites a change that the binlogs do
 //! not show.
+//!
+//! `selector` and `builder` collect the changes. `history`, `rows` and `plan` decide about each row. `script` writes the
+//! plan as SQL, and `database` runs it.
 
 mod builder;
+mod conversions;
 mod database;
+mod dependents;
 mod differences;
+mod digest;
 mod error;
 mod foreign_keys;
-mod one_transaction;
+mod history;
 mod part_check;
 mod part_plan;
 mod part_writer;
+mod parts;
 mod plan;
 mod plan_size;
 mod progress;
 mod report;
-mod row_result;
+mod row_ids;
+mod row_writer;
 mod rows;
 mod script;
+mod selector;
 mod settings;
 mod tables;
 mod undo_table;
 mod unique_values;
 
-use binlog_catalog::TableFilter;
+use binlog_catalog::{Event, TableFilter};
 use binlog_range::{CheckedRange, RangeSettings, Selection};
-use binlog_types::{ClusterId, CommitTs, Range};
+use binlog_types::{ClusterId, Range};
 
 use crate::action_log::ActionLog;
 use crate::advice::SourceFlags;
@@ -36,16 +45,19 @@ use crate::context::Context;
 use crate::error::Error;
 use crate::read_events::read_events;
 use crate::text;
-use database::UndoInDatabase;
+use crate::undo_options::UndoOptions;
+use database::{Past, UndoInDatabase};
+use dependents::DependentSearch;
 use progress::nothing_changed;
+use selector::Selector;
 
-pub use builder::{UndoBuilder, UndoScope};
-pub(crate) use differences::ChangeChunks;
+pub use builder::UndoBuilder;
 pub use error::UndoError;
 pub use plan::UndoPlan;
 pub use report::{Conflict, Loss, UndoReport};
 pub(crate) use rows::changes_unique_key;
 pub use script::write as write_undo_script;
+pub use selector::UndoScope;
 pub use settings::UndoSettings;
 pub(crate) use tables::FollowedTables;
 
@@ -54,7 +66,7 @@ pub(crate) use tables::FollowedTables;
 /// # Errors
 /// [`Error`] if the binlogs cannot be read.
 pub async fn plan_undo(settings: &UndoSettings, context: &Context) -> Result<UndoPlan, Error> {
-    Ok(read_changes(settings, &settings.range, None, context).await?.plan)
+    Ok(read_changes(settings, &settings.range, &Past::default(), context).await?.plan)
 }
 
 /// Reads the selected changes and all later ones. Then writes SQL that undoes the selected ones, or undoes them in a
@@ -81,20 +93,20 @@ pub async fn undo(
         return Ok(plan.report().clone());
     };
     let mut undo = Box::pin(UndoInDatabase::open(database, settings)).await.map_err(nothing_changed)?;
-    let resumed_conflicts_through = undo.resumed_conflicts_through();
+    let past = undo.past();
     let range_settings = undo.range(&settings.range);
-    let selected = read_changes(settings, &range_settings, resumed_conflicts_through, context);
+    let selected = read_changes(settings, &range_settings, &past, context);
     let SelectedChanges { plan, range, cluster } = Box::pin(selected).await.map_err(|e| undo.explain(e))?;
     undo.compare_clusters(cluster, &settings.range.cluster.tls).await;
     // When resuming, the user already accepted the conflicts at the start of the interrupted run.
-    let accepts_conflicts = settings.skip_conflicts || resumed_conflicts_through.is_some();
+    let accepts_conflicts = settings.skip_conflicts || past.conflicts_through.is_some();
     if plan.report().conflict_count > 0 && !accepts_conflicts {
         return Err(UndoError::Conflicts { report: plan.report().to_string() }.into());
     }
     if !settings.dry_run {
         log.begin(range).await;
     }
-    undo.run(plan, settings, context).await
+    Box::pin(undo.run(plan, settings, context)).await
 }
 
 /// The changes to undo, and where they come from.
@@ -104,17 +116,25 @@ struct SelectedChanges {
     cluster: ClusterId,
 }
 
-/// Reads the range of `range_settings`, and all later binlogs up to `conflicts_through`. If that is `None`, uses
-/// `settings.conflicts_through`, or else reads up to the newest binlog.
+/// Reads the range of `range_settings`, and all later binlogs: as far as an interrupted run did, or up to
+/// `settings.conflicts_through`, or else up to the newest one.
 async fn read_changes(
     settings: &UndoSettings,
     range_settings: &RangeSettings,
-    conflicts_through: Option<CommitTs>,
+    past: &Past,
     context: &Context,
 ) -> Result<SelectedChanges, Error> {
-    let checked_range = CheckedRange::open(range_settings).await?;
+    let UndoOptions { by_column, with_dependents, .. } = context.undo;
+    if past.has_first_digest && (by_column || with_dependents) {
+        return Err(UndoError::PlanChanged.into());
+    }
+    // A dependent may have changed any table.
+    let tables = if with_dependents { TableFilter::default() } else { settings.range.tables.clone() };
+    let checked_range =
+        CheckedRange::open(&RangeSettings { tables: tables.clone(), ..range_settings.clone() }).await?;
     let feed = &checked_range.feed;
-    let through = conflicts_through
+    let through = past
+        .conflicts_through
         .or(settings.conflicts_through)
         .unwrap_or_else(|| feed.newest_commit_ts())
         .max(checked_range.range.through);
@@ -123,7 +143,7 @@ async fn read_changes(
     let after = checked_range.requested_range.after.min(checked_range.range.after);
     let (range, gaps) = feed.check(Range { after, through }, settings.range.allow_gaps)?;
     feed.wait_for_watermark(range.through).await?;
-    let scope = UndoScope {
+    let scope = || UndoScope {
         range: checked_range.range,
         filter: settings.range.tables.clone(),
         transactions: settings.transactions.clone(),
@@ -131,18 +151,25 @@ async fn read_changes(
         undo_id: settings.undo_id.clone(),
         overwrite_conflicts: settings.overwrite_conflicts,
     };
-    let mut undo = UndoBuilder::new(scope, settings.memory.clone());
+    let builder = if past.has_first_digest { UndoBuilder::with_net_changes } else { UndoBuilder::new };
+    let mut undo = builder(scope(), settings.memory.clone());
+    (undo.rules.options, undo.rules.skip_conflicts) = (context.undo, settings.skip_conflicts);
+    undo.selector.unseen_runs.clone_from(&past.earlier_runs);
     undo.report.source_flags = SourceFlags::new(&settings.range);
     undo.report.gaps = gaps;
-    // A selected table may get another name later. So read all tables that had a selected name at any time.
-    let selection = Selection { tables: settings.range.tables.clone(), ..Selection::default() };
-    let mut reader = feed.open_selective_reader(range, TableFilter::default(), selection).await?;
-    let read =
-        read_events(range, &mut reader, "reading", context, |event| undo.add_event(event).map(|()| true));
-    read.await.map_err(|error| match error {
-        Error::Interrupted { .. } => UndoError::Signal.into(),
-        error => error,
-    })?;
+    if with_dependents {
+        let mut search = DependentSearch::new(
+            Selector::new(scope(), &past.earlier_runs),
+            by_column,
+            settings.memory.max_bytes,
+        );
+        read(&checked_range, range, &tables, "looking for dependents", context, |event| {
+            search.add_event(event)
+        })
+        .await?;
+        undo.selector.dependents = search.finish();
+    }
+    read(&checked_range, range, &tables, "reading", context, |event| undo.add_event(event)).await?;
     let unseen = undo.unseen_transactions.first().copied();
     let plan = undo.finish(range.through)?;
     let UndoReport { selected_changes, ddls, losses, .. } = plan.report();
@@ -151,6 +178,23 @@ async fn read_changes(
         (Some(id), _) if is_empty => Err(UndoError::Unknown { id: id.clone() }.into()),
         (None, Some(ts)) => Err(UndoError::UnknownTransaction { ts }.into()),
         _ => Ok(SelectedChanges { plan, range: checked_range.range, cluster: feed.cluster() }),
+    }
+}
+
+/// Reads the tables that had one of the selected names at any time, because a table may get another name later.
+async fn read(
+    source: &CheckedRange,
+    range: Range,
+    tables: &TableFilter,
+    verb: &'static str,
+    context: &Context,
+    mut each: impl FnMut(&Event) -> Result<(), Error>,
+) -> Result<(), Error> {
+    let selection = Selection { tables: tables.clone(), ..Selection::default() };
+    let mut reader = source.feed.open_selective_reader(range, TableFilter::default(), selection).await?;
+    match read_events(range, &mut reader, verb, context, |event| each(event).map(|()| true)).await {
+        Err(Error::Interrupted { .. }) => Err(UndoError::Signal.into()),
+        result => result.map(drop),
     }
 }
 

@@ -3,55 +3,47 @@
 use std::collections::HashSet;
 
 use binlog_catalog::Row;
+use binlog_cli::Progress;
 use binlog_database::Session;
-use binlog_sink::{GuardedChange, row_counts};
+use binlog_sink::{GuardedChange, GuardedGroup, RowState, row_counts};
 
-use super::differences::{ChangeChunks, find_differences};
+use super::differences::{Reading, find_differences, row_changed, rows_not_in};
 use super::error::UndoError;
-use super::part_plan::PartPlan;
+use super::part_writer::show;
+use super::parts::{Purpose, SharedPlan, parts};
 use super::report::{Conflict, UndoReport};
+use super::row_writer::OnConflict;
 use super::unique_values::unique_value_changes;
 use crate::error::Error;
 
-/// Checks the rows whose changes are not done yet, and returns the plan. With `skip_conflicts`, adds rows that cannot
-/// be undone to the report.
+/// Checks the rows whose changes are not done yet. Adds the rows that the undo would leave to the report.
 ///
 /// # Errors
-/// Without `skip_conflicts`, fails with [`UndoError::RowChanged`] at the first row that somebody has changed, or with
+/// Unless it may skip them, fails with [`UndoError::RowChanged`] at the first row that somebody has changed, or with
 /// [`UndoError::UniqueValueTaken`] at the first row that needs a unique value held by another row.
 pub(super) async fn check_plan(
-    mut plan: PartPlan,
+    plan: &SharedPlan,
     session: &mut Session,
     done: u64,
-    skip_conflicts: bool,
+    on_conflict: OnConflict,
     report: &mut UndoReport,
-) -> Result<PartPlan, Error> {
-    let mut chunks = ChangeChunks::new(report.conflicts_through, move |each| {
-        plan.for_each(done, |_, change| each(change))?;
-        Ok(plan)
-    });
-    let mut taken_values = HashSet::new();
-    let checked = async {
-        while let Some(mut chunk) = chunks.next().await {
-            let mut differences = find_differences(session, &chunk).await?;
-            if !skip_conflicts && !differences.is_empty() {
-                return Err(Error::from(differences.swap_remove(0).1));
-            }
-            for (position, _) in differences.iter().rev() {
-                let change = chunk.remove(*position);
-                report.skip(&change, "somebody has changed it, but no binlog shows it");
-            }
-            add_taken_values(session, &chunk, &mut taken_values).await?;
+) -> Result<(), Error> {
+    let (total, mut checked, mut taken_values) = (plan.lock().rows.total(), done, HashSet::new());
+    let (mut parts, mut progress) =
+        (parts(plan, session.kind(), Purpose::Check { done }), Progress::start(done, total));
+    while let Some(part) = parts.next().await {
+        for group in &part.groups {
+            let possible = check_group(session, group, on_conflict, report).await?;
+            add_taken_values(session, &possible, &mut taken_values).await?;
+            checked += group.row_count();
+            show(&mut progress, checked, total, "checked");
         }
-        Ok(())
-    };
-    let checked: Result<(), Error> = checked.await;
-    let finished = chunks.finish().await;
-    checked?;
-    let mut plan = finished?;
-    if taken_values.is_empty() {
-        return Ok(plan);
     }
+    parts.finish().await?;
+    if taken_values.is_empty() {
+        return Ok(());
+    }
+    let mut plan = plan.lock();
     // Ignore values that the undo itself frees before it gives them to other rows.
     plan.for_each(done, |_, change| {
         for lost in unique_value_changes(&change).iter().filter_map(|value| value.lost) {
@@ -65,20 +57,45 @@ pub(super) async fn check_plan(
         if let Some(taken) = values.iter().find(|value| value.gained.is_some_and(is_taken)) {
             let index = change.table.table.indexes.get(taken.index).map_or("", |index| &index.name);
             let history = format!("another row has its value in the unique index {index} now");
-            if !skip_conflicts {
+            if on_conflict != OnConflict::Skip {
                 return Err(Conflict::of_change(&change, &history).into_error().into());
             }
             report.skip(&change, &history);
         }
         Ok(())
-    })?;
-    Ok(plan)
+    })
+}
+
+/// Returns the changes whose rows are as expected.
+async fn check_group<'a>(
+    session: &mut Session,
+    group: &'a GuardedGroup,
+    on_conflict: OnConflict,
+    report: &mut UndoReport,
+) -> Result<Vec<&'a GuardedChange>, Error> {
+    let differences = find_differences(session, group).await?;
+    let not_undone = match on_conflict == OnConflict::Stop || differences.is_empty() {
+        true => None,
+        false => Some(rows_not_in(session, group, RowState::Wanted, Reading::Plain).await?),
+    };
+    let mut possible: Vec<_> = group.changes().iter().map(Some).collect();
+    for (index, found) in differences {
+        let Some(change) = possible[index].take() else { continue };
+        if not_undone.as_ref().is_some_and(|indexes| indexes.binary_search(&index).is_err()) {
+            report.add_unchanged(change, 1);
+        } else if on_conflict == OnConflict::Skip {
+            report.skip(change, "somebody has changed it, but no binlog shows it");
+        } else {
+            return Err(row_changed(group, index, found));
+        }
+    }
+    Ok(possible.into_iter().flatten().collect())
 }
 
 /// Finds the unique values that rows of `chunk` need but other rows hold, and adds their hashes to `taken_values`.
 async fn add_taken_values(
     session: &mut Session,
-    chunk: &[GuardedChange],
+    chunk: &[&GuardedChange],
     taken_values: &mut HashSet<u64>,
 ) -> Result<(), Error> {
     let Some(table) = chunk.first().map(|change| &change.table) else { return Ok(()) };

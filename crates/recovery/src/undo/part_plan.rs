@@ -5,18 +5,14 @@
 //! identified by its key. If the mistake changed a key, the undo deletes the row with the new key, and inserts the row
 //! with the old key in its last step.
 
-use std::collections::HashSet;
-
 use binlog_catalog::TableRef;
-use binlog_changes::codec::row_size;
-use binlog_sink::{GuardedChange, render_guarded_change};
+use binlog_sink::GuardedChange;
 use binlog_types::ByteSize;
-use sha2::{Digest as _, Sha256};
 
+use super::digest::FirstDigest;
 use super::error::UndoError;
-use super::plan::{UndoPlan, add_table};
-use super::rows::changes_unique_key;
-use super::unique_values::unique_value_changes;
+use super::plan::{UndoPlan, is_reinserted_anyway};
+use super::rows::{Phase, change_size};
 use crate::error::Error;
 
 /// Rows that exchange unique values must fit into memory, and into one transaction.
@@ -73,56 +69,59 @@ impl StepRows {
 
 #[derive(Debug)]
 pub(super) struct PartPlan {
-    plan: UndoPlan,
-    /// Hashes of the unique values that updates free.
-    lost_values: HashSet<u64>,
-    /// The tables with rows of [`Step::Exchange`].
-    pub(super) exchanging_tables: Vec<TableRef>,
+    pub(super) plan: UndoPlan,
+    /// The tables with rows that the undo deletes and inserts again.
+    pub(super) reinserted_tables: Vec<TableRef>,
+    /// The rows of [`Step::Exchange`] fit into memory.
+    pub(super) has_small_exchange: bool,
     pub(super) rows: StepRows,
     /// Identifies the changes and their order.
     pub(super) digest: String,
 }
 
 impl PartPlan {
-    /// Assigns each change of the plan to a step. If `is_limited`, the rows of [`Step::Exchange`] must fit into one
-    /// part.
+    /// Assigns each change of the plan to a step.
     ///
     /// # Errors
-    /// [`UndoError::TooManyExchanges`] if they do not fit.
-    pub(super) fn new(mut plan: UndoPlan, is_limited: bool) -> Result<Self, Error> {
-        let mut lost_values = HashSet::new();
-        for_each_change(&mut plan, |change| {
-            if change.wanted.is_some() {
-                lost_values.extend(unique_value_changes(&change).iter().filter_map(|value| value.lost));
-            }
-            Ok(())
-        })?;
-        let (mut rows, mut exchanging_tables) = (StepRows::default(), Vec::new());
-        let (mut exchange_bytes, mut digest) = (0, Sha256::new());
-        for_each_change(&mut plan, |mut change| {
-            let step = step_of(&change, &lost_values);
-            if step == Step::Exchange {
-                exchange_bytes += change.expected.iter().chain(&change.wanted).map(row_size).sum::<usize>();
-                add_table(&mut exchanging_tables, &change.table);
-            }
-            if is_limited && exchange_bytes > MAX_EXCHANGE_BYTES {
-                return Err(UndoError::TooManyExchanges {
-                    table: format!("{}.{}", change.table.schema, change.table.table.name),
-                    limit: ByteSize(MAX_EXCHANGE_BYTES as u64),
+    /// [`UndoError::TooManyExchanges`] if the undo `has_parts`, and the rows of [`Step::Exchange`] do not fit into one.
+    pub(super) fn new(mut plan: UndoPlan, has_parts: bool) -> Result<Self, Error> {
+        let (mut exchanges, mut exchange_bytes, mut reinserted_tables) = (0, 0, Vec::<TableRef>::new());
+        let (mut first_digest, rules) = (plan.digest.is_none().then(FirstDigest::default), plan.rules);
+        if plan.changes_unique_values || first_digest.is_some() {
+            plan.for_each_row(|_, change, is_exchange| {
+                first_digest
+                    .iter_mut()
+                    .for_each(|digest| digest.add(step_of(&change, is_exchange) as u8, &change));
+                if is_exchange {
+                    exchanges += 1;
+                    exchange_bytes += change_size(&change);
                 }
-                .into());
-            }
-            if let Some(step_rows) = rows.0.get_mut(step as usize) {
-                *step_rows += change.copies;
-            }
-            digest.update([step as u8]);
-            digest.update(change.copies.to_be_bytes());
-            change.copies = 1;
-            digest.update(render_guarded_change(&change).map(|statement| statement.sql).unwrap_or_default());
-            Ok(())
-        })?;
-        let digest = format!("{:x}", digest.finalize());
-        Ok(PartPlan { plan, lost_values, exchanging_tables, rows, digest })
+                if has_parts && exchange_bytes > MAX_EXCHANGE_BYTES {
+                    let table = format!("{}.{}", change.table.schema, change.table.table.name);
+                    return Err(UndoError::TooManyExchanges {
+                        table,
+                        limit: ByteSize(MAX_EXCHANGE_BYTES as u64),
+                    }
+                    .into());
+                }
+                let is_reinserted = is_exchange || !has_parts && is_reinserted_anyway(&change, rules);
+                if is_reinserted
+                    && reinserted_tables.iter().all(|known| known.table.id != change.table.table.id)
+                {
+                    reinserted_tables.push(change.table);
+                }
+                Ok(())
+            })?;
+        }
+        let rows = StepRows([plan.size.deletes, plan.size.updates - exchanges, exchanges, plan.size.inserts]);
+        let digest = plan.digest.clone().or(first_digest.map(FirstDigest::finish)).unwrap_or_default();
+        Ok(PartPlan {
+            plan,
+            reinserted_tables,
+            has_small_exchange: exchange_bytes <= MAX_EXCHANGE_BYTES,
+            rows,
+            digest,
+        })
     }
 
     /// Calls `each` for the changes after the first `done` rows, in their order.
@@ -138,8 +137,8 @@ impl PartPlan {
                 position += rows;
                 continue;
             }
-            for_each_change(&mut self.plan, |mut change| {
-                if step_of(&change, &self.lost_values) != step {
+            self.plan.for_each_row(|_, mut change, is_exchange| {
+                if step_of(&change, is_exchange) != step {
                     return Ok(());
                 }
                 position += change.copies;
@@ -152,42 +151,12 @@ impl PartPlan {
     }
 }
 
-/// Calls `each` once per row, with a single change from the row's current values to the wanted ones.
-fn for_each_change(
-    plan: &mut UndoPlan,
-    mut each: impl FnMut(GuardedChange) -> Result<(), Error>,
-) -> Result<(), Error> {
-    plan.for_each_row(|changes| {
-        let mut changes = changes.into_iter();
-        let Some(mut change) = changes.next() else { return Ok(()) };
-        // The plan may have a delete and a reinsert for this row. Merge them into one update.
-        if let Some(insertion) = changes.next() {
-            change.wanted = insertion.wanted;
-        }
-        if let (Some(present), Some(wanted)) = (&change.expected, &mut change.wanted) {
-            // Columns without a value keep their present one.
-            for (wanted_value, present_value) in wanted.iter_mut().zip(present) {
-                if wanted_value.is_none() {
-                    wanted_value.clone_from(present_value);
-                }
-            }
-        }
-        each(change)
-    })
-}
-
-fn step_of(change: &GuardedChange, lost_values: &HashSet<u64>) -> Step {
-    let is_lost = |hash: u64| lost_values.contains(&hash);
-    match (&change.expected, &change.wanted) {
-        (_, None) => Step::Delete,
-        (None, Some(_)) => Step::Insert,
-        (Some(expected), Some(wanted))
-            if changes_unique_key(&change.table.table, expected, wanted)
-                && unique_value_changes(change).iter().any(|value| value.gained.is_some_and(is_lost)) =>
-        {
-            Step::Exchange
-        }
-        _ => Step::Update,
+fn step_of(change: &GuardedChange, is_exchange: bool) -> Step {
+    match Phase::of(change) {
+        Phase::Delete => Step::Delete,
+        Phase::Update if is_exchange => Step::Exchange,
+        Phase::Update => Step::Update,
+        Phase::Insert => Step::Insert,
     }
 }
 

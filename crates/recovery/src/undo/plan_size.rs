@@ -1,10 +1,9 @@
 //! The size of an undo.
 
-use binlog_changes::codec::row_size;
 use binlog_sink::GuardedChange;
 use binlog_types::ByteSize;
 
-use super::rows::Phase;
+use super::rows::{Phase, change_size};
 
 /// Warn above this many changes in one transaction.
 const LARGE_CHANGES: u64 = 1_000_000;
@@ -14,21 +13,20 @@ const LARGE_BYTES: u64 = 100 << 20;
 /// The number and the total size of an undo's row changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct PlanSize {
-    deletes: u64,
-    updates: u64,
-    inserts: u64,
+    pub(super) deletes: u64,
+    pub(super) updates: u64,
+    pub(super) inserts: u64,
     bytes: u64,
 }
 
 impl PlanSize {
-    pub(super) fn add(&mut self, phase: Phase, change: &GuardedChange) {
-        match phase {
-            Phase::Delete => self.deletes += 1,
-            Phase::Update => self.updates += 1,
-            Phase::Insert => self.inserts += 1,
+    pub(super) fn add(&mut self, change: &GuardedChange) {
+        match Phase::of(change) {
+            Phase::Delete => self.deletes += change.copies,
+            Phase::Update => self.updates += change.copies,
+            Phase::Insert => self.inserts += change.copies,
         }
-        let rows = change.expected.iter().chain(&change.wanted);
-        self.bytes += rows.map(|row| row_size(row) as u64).sum::<u64>() * change.copies;
+        self.bytes += change_size(change) as u64;
     }
 
     /// The number of changes.

@@ -18,7 +18,7 @@ pub(super) struct UndoProgress {
     pub(super) through: CommitTs,
     /// Later changes were checked for conflicts up to this commit_ts.
     pub(super) conflicts_through: CommitTs,
-    /// A hash of the undo's row changes and their order. Empty if the undo runs in one transaction.
+    /// A hash of the undo's row changes and their order.
     pub(super) plan_digest: String,
     /// The number of rows to change. Each copy of a keyless row counts.
     pub(super) total: u64,
@@ -30,6 +30,10 @@ pub(super) struct UndoProgress {
     pub(super) take_back: String,
     /// The number of rows whose COMMIT was sent but not confirmed. Not stored in the undo table.
     pub(super) unconfirmed: u64,
+    /// The number of rows that the plan leaves out. The last transaction saves them as skipped.
+    pub(super) left_out: u64,
+    /// The ids of the earlier runs whose rest this one does. Not stored in the undo table.
+    pub(super) earlier_runs: Vec<String>,
 }
 
 impl UndoProgress {

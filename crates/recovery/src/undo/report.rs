@@ -1,18 +1,18 @@
 //! The report of `reparo undo`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use binlog_catalog::{Ddl, TableRef};
+use binlog_catalog::Ddl;
 use binlog_sink::GuardedChange;
-use binlog_types::{CommitTs, Range, SourceGap, local_time};
+use binlog_types::{CommitTs, Range, RecordId, SourceGap, local_time};
 
 use super::error::UndoError;
 use crate::advice::{self, SourceFlags};
 use crate::counts::RowCounts;
 use crate::row_text::key_text;
 
-const MAX_LINES: usize = 100;
+pub(super) const MAX_LINES: usize = 100;
 
 /// A row that cannot be undone safely: other transactions changed it later, or another row holds a unique value that it
 /// needs.
@@ -85,6 +85,14 @@ pub struct UndoReport {
     pub conflicts: Vec<Conflict>,
     /// The number of all conflicts.
     pub conflict_count: u64,
+    /// How many of them an undo by column would not have.
+    pub conflicts_in_other_columns: u64,
+    /// The first later transactions that changed the same values, and so caused the conflicts.
+    pub dependents: BTreeSet<RecordId>,
+    /// Whether there are more of them.
+    pub has_more_dependents: bool,
+    /// The later transactions that the undo takes back, too, in commit order.
+    pub included_dependents: Vec<RecordId>,
     /// The number of rows that cannot be undone, by reason.
     pub impossible_rows: BTreeMap<String, u64>,
     /// Tables that lost rows through a DDL. The binlogs do not contain these rows.
@@ -130,9 +138,45 @@ impl UndoReport {
         }
     }
 
-    /// Returns the row counts of `table`, and creates them if needed.
-    pub(super) fn table_rows(&mut self, table: &TableRef) -> &mut RowCounts {
-        self.tables.entry(format!("{}.{}", table.schema, table.table.name)).or_default()
+    pub(super) fn add_dependents(&mut self, records: Vec<RecordId>) {
+        self.dependents.extend(records);
+        while self.dependents.len() > MAX_LINES {
+            self.dependents.pop_last();
+            self.has_more_dependents = true;
+        }
+    }
+
+    /// Returns the count of the rows of the same table that change in the same way.
+    pub(super) fn rows_like(&mut self, change: &GuardedChange) -> &mut u64 {
+        let rows =
+            self.tables.entry([&*change.table.schema, ".", &change.table.table.name].concat()).or_default();
+        match (&change.expected, &change.wanted) {
+            (None, _) => &mut rows.inserted,
+            (_, None) => &mut rows.deleted,
+            _ => &mut rows.updated,
+        }
+    }
+
+    /// The number of rows that are not undone.
+    pub fn left_rows(&self) -> u64 {
+        self.conflict_count + self.impossible_rows.values().sum::<u64>()
+    }
+
+    /// Says how many rows came back, and how many are left.
+    pub fn outcome(&self) -> String {
+        let verb = if self.is_committed { "came" } else { "can come" };
+        format!(
+            "{} rows {verb} back, {} are left",
+            self.changed_rows().saturating_sub(self.skipped_before),
+            self.left_rows()
+        )
+    }
+
+    /// One line for each transaction that the undo takes back because it depends on the selected changes.
+    pub(super) fn included_lines(&self) -> impl Iterator<Item = String> {
+        self.included_dependents
+            .iter()
+            .map(|record| format!("DEPENDENT, taken back too: {}", transaction_text(record)))
     }
 
     /// The number of rows that the undo changes.
@@ -142,14 +186,16 @@ impl UndoReport {
 
     /// Records that the undo skips this row: removes it from the row counts, and lists it as a conflict.
     pub(super) fn skip(&mut self, change: &GuardedChange, reason: &str) {
-        let rows = self.table_rows(&change.table);
-        let count = match (&change.expected, &change.wanted) {
-            (None, _) => &mut rows.inserted,
-            (_, None) => &mut rows.deleted,
-            _ => &mut rows.updated,
-        };
+        let count = self.rows_like(change);
         *count = count.saturating_sub(change.copies);
         self.add_conflict(Conflict::of_change(change, reason));
+    }
+
+    /// Records that so many rows like this one needed no change, because they have their earlier values.
+    pub(super) fn add_unchanged(&mut self, change: &GuardedChange, rows: u64) {
+        let count = self.rows_like(change);
+        *count = count.saturating_sub(rows);
+        self.unchanged_rows += rows;
     }
 
     /// Records how many rows the interrupted run skipped. Only their number was saved, not their tables.
@@ -184,6 +230,10 @@ impl UndoReport {
             && self.impossible_rows.is_empty()
             && self.losses.is_empty()
     }
+}
+
+fn transaction_text(RecordId { commit_ts, start_ts }: &RecordId) -> String {
+    format!("{}  commit_ts {commit_ts}  start_ts {start_ts}", local_time(commit_ts.ts()))
 }
 
 impl fmt::Display for UndoReport {
@@ -253,6 +303,25 @@ impl fmt::Display for UndoReport {
         let more = self.conflict_count.saturating_sub(self.conflicts.len() as u64);
         if more > 0 {
             writeln!(f, "and {more} more conflicts")?;
+        }
+        for line in self.included_lines() {
+            writeln!(f, "{line}")?;
+        }
+        for record in &self.dependents {
+            writeln!(f, "DEPENDENT: {}", transaction_text(record))?;
+        }
+        if !self.dependents.is_empty() {
+            let more = if self.has_more_dependents { " and more" } else { "" };
+            writeln!(
+                f,
+                "these{more} later transactions caused the conflicts; -with-dependents takes them back, too"
+            )?;
+        }
+        if let count @ 1.. = self.conflicts_in_other_columns {
+            writeln!(
+                f,
+                "in {count} of these rows, only other columns have changed since; -by-column undoes them, and keeps those changes"
+            )?;
         }
         if let Some(command) = &self.take_back {
             writeln!(f, "to take this undo back: {command}")?;

@@ -1,12 +1,14 @@
 //! Tracks the tables with selected changes through later DDLs, up to their current definitions.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use binlog_catalog::{Ddl, Projection, Row, RowChange, SchemaChange, TableFilter, TableRef};
-use binlog_changes::{Image, TableVersion, TableVersions, VersionId};
-use binlog_types::{CommitTs, TableId, Zone, local_time};
+use binlog_catalog::{Ddl, Row, RowChange, SchemaChange, TableFilter, TableRef};
+use binlog_changes::{Image, TableVersion, TableVersions};
+use binlog_types::{CommitTs, TableId, local_time};
 
+use super::conversions::Conversions;
 use super::report::{Loss, UndoReport};
 
 /// A table with selected changes.
@@ -15,9 +17,7 @@ struct FollowedTable {
     /// The table's version at the first selected change.
     first_version: TableVersion,
     present_version: TableRef,
-    /// The session time zone of the DDL that converted a column to or from TIMESTAMP. `None`: there was no such DDL.
-    /// `Some(None)`: UTC.
-    conversion_zone: Option<Option<Zone>>,
+    conversions: Conversions,
     /// The reason why the table's rows cannot be undone. None: they can.
     loss_reason: Option<String>,
 }
@@ -26,8 +26,6 @@ struct FollowedTable {
 #[derive(Debug, Default)]
 pub(crate) struct FollowedTables {
     tables: HashMap<TableId, FollowedTable>,
-    /// For each table version, the projection of its rows to the current version. `None`: they cannot be converted.
-    projections: HashMap<VersionId, Option<Projection>>,
     /// Whether keyless tables can still be followed after their columns have changed.
     follows_altered_keyless: bool,
 }
@@ -52,9 +50,14 @@ impl FollowedTables {
         self.tables.entry(table.table.id).or_insert_with(|| FollowedTable {
             first_version: TableVersion::new(table),
             present_version: table.clone(),
-            conversion_zone: None,
+            conversions: Conversions::new(&table.table),
             loss_reason: None,
         });
+    }
+
+    /// Whether a change of this table was selected so far.
+    pub(super) fn follows(&self, id: TableId) -> bool {
+        self.tables.contains_key(&id)
     }
 
     /// Returns the current version of each followed table that has no `loss_reason`.
@@ -97,11 +100,11 @@ impl FollowedTables {
                     note_loss(self, plain, "exchanged a partition");
                     self.note_exchange(plain, commit_ts);
                 }
-                SchemaChange::AlterTable { before, after } => {
-                    self.set_present_version(after);
+                SchemaChange::AlterTable { after, .. } => {
                     if let Some(followed) = self.tables.get_mut(&after.table.id) {
-                        followed.note_conversion(before, ddl.zone.as_ref());
+                        followed.conversions.add(&after.table, Some(ddl));
                     }
+                    self.set_present_version(after);
                 }
                 SchemaChange::RenameTable { after, .. } => self.set_present_version(after),
                 SchemaChange::RecoverTable(table) => {
@@ -152,32 +155,20 @@ impl FollowedTables {
             if first_name != name {
                 report.notes.push(format!("{first_name} is now called {name}"));
             }
-            match Projection::new(Arc::clone(&first.table), Arc::clone(&present.table)) {
-                Ok(projection) => {
-                    for column in projection.dropped() {
-                        report.notes.push(format!(
-                            "{name}: column {} was dropped; its values cannot be restored",
-                            column.name
-                        ));
-                    }
-                    for column in projection.added() {
-                        report.notes.push(format!(
-                            "{name}: column {} was added later; rows that are inserted again get its default",
-                            column.name
-                        ));
-                    }
-                }
-                Err(error) => report.notes.push(format!("{name}: {error}")),
-            }
+            report.notes.extend(followed.conversions.notes.iter().map(|note| format!("{name}: {note}")));
         }
         report.notes.sort();
     }
 
     /// Returns the present version of a table, or the reason why its rows cannot be undone.
     pub(crate) fn present_version(&self, id: TableId) -> Result<&TableRef, &str> {
+        self.followed(id).map(|followed| &followed.present_version)
+    }
+
+    fn followed(&self, id: TableId) -> Result<&FollowedTable, &str> {
         match self.tables.get(&id) {
             Some(FollowedTable { loss_reason: Some(reason), .. }) => Err(reason),
-            Some(followed) => Ok(&followed.present_version),
+            Some(followed) => Ok(followed),
             None => Err("the table is not known"),
         }
     }
@@ -185,24 +176,23 @@ impl FollowedTables {
     /// Converts an image to a row of the table's current version. If `exists` is true, the row is in the table now, so
     /// columns that were added later get values, too. Otherwise these columns have no value.
     pub(crate) fn convert_image(
-        &mut self,
+        &self,
         versions: &TableVersions,
         image: &Image,
         exists: bool,
     ) -> Result<Row, String> {
-        let unknown = || "the table's version is not known".to_owned();
-        let old_table = versions.table(image.version).ok_or_else(unknown)?;
-        let present_table = Arc::clone(&self.present_version(old_table.id).map_err(str::to_owned)?.table);
-        let zone =
-            self.tables.get(&old_table.id).and_then(|followed| followed.conversion_zone.clone().flatten());
-        let projection = self.projections.entry(image.version).or_insert_with(|| {
-            Some(Projection::new(Arc::clone(old_table), present_table).ok()?.in_zone(zone))
-        });
-        match projection {
-            Some(projection) if projection.is_identity() => Ok(image.row.clone()),
-            Some(projection) => projection.row(&image.row, exists).map_err(|error| error.to_string()),
-            None => Err("a default of the table's present columns cannot be read".to_owned()),
-        }
+        self.present_row(versions, image, exists).map(Cow::into_owned)
+    }
+
+    /// Like [`FollowedTables::convert_image`], but does not copy a row that needs no conversion.
+    pub(super) fn present_row<'a>(
+        &self,
+        versions: &TableVersions,
+        image: &'a Image,
+        exists: bool,
+    ) -> Result<Cow<'a, Row>, String> {
+        let table = versions.table(image.version).ok_or("the table's version is not known")?;
+        self.followed(table.id)?.conversions.convert(table, &image.row, exists)
     }
 }
 
@@ -216,6 +206,7 @@ impl FollowedTable {
             return;
         }
         self.present_version = table.clone();
+        self.conversions.add(&table.table, None);
         let present = TableVersion::new(table);
         if self.loss_reason.is_some() || self.first_version.same_identity(&present) {
             return;
@@ -232,24 +223,5 @@ impl FollowedTable {
                 Some(format!("{name}: its key changed from {from} to {to}{hint}"))
             }
         };
-    }
-
-    /// Keeps the time zone of the DDL's session if the DDL converted TIMESTAMPs.
-    fn note_conversion(&mut self, before: &TableRef, zone: Option<&Zone>) {
-        let projection = Projection::new(Arc::clone(&before.table), Arc::clone(&self.present_version.table));
-        if !projection.is_ok_and(|projection| projection.converts_timestamps()) {
-            return;
-        }
-        match &self.conversion_zone {
-            Some(earlier) if earlier.as_ref() != zone => {
-                let zone_name = |zone: Option<&Zone>| zone.map_or("UTC", Zone::name).to_owned();
-                let (first, second) = (zone_name(earlier.as_ref()), zone_name(zone));
-                let name = format!("{}.{}", self.present_version.schema, self.present_version.table.name);
-                self.loss_reason.get_or_insert(format!(
-                    "{name}: DDL converted TIMESTAMP columns in sessions with different time zones, {first} and {second}"
-                ));
-            }
-            _ => self.conversion_zone = Some(zone.cloned()),
-        }
     }
 }

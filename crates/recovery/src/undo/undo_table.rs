@@ -21,14 +21,21 @@ use crate::own_tables::{LOCK_TIMEOUT_SECONDS, UNDO, lock_server};
 /// After a signal, wait this long for the server to end the open transaction.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Whether the transaction is a part of the undo with this id. `txn` must be the first chunk of the transaction.
-pub(super) fn is_part_of_undo(txn: &Transaction, id: &str) -> bool {
-    txn.changes.iter().any(|change| {
-        let (ChangeKind::Update { after: row, .. } | ChangeKind::Insert(row) | ChangeKind::Delete(row)) =
-            &change.kind;
-        *change.table.schema == *SCHEMA
-            && change.table.table.name == UNDO.name
-            && matches!(row.first(), Some(Some(Value::Text(text))) if text[..] == *id.as_bytes())
+/// The condition for an undo that has come to its end, but has left some rows.
+const HAS_REST: &str = "state = 'finished' AND skipped_changes > 0";
+
+/// A transaction of an undo, in the binlogs.
+pub(super) struct UndoPart {
+    pub(super) is_last: bool,
+}
+
+/// `None`: the transaction is no part of the undo with this id. `txn` must be the first chunk of the transaction.
+pub(super) fn part_of_undo(txn: &Transaction, id: &str) -> Option<UndoPart> {
+    txn.changes.iter().find_map(|change| {
+        let (ChangeKind::Update { after: row, .. } | ChangeKind::Insert(row) | ChangeKind::Delete(row)) = &change.kind;
+        let has = |offset: usize, wanted: &str| matches!(row.get(offset), Some(Some(Value::Text(text))) if text == wanted);
+        let is_part = *change.table.schema == *SCHEMA && change.table.table.name == UNDO.name && has(0, id);
+        is_part.then(|| UndoPart { is_last: has(1, "finished") })
     })
 }
 
@@ -76,20 +83,28 @@ impl UndoTable {
 
     /// Returns the undos that are incomplete, but have committed some of their parts. The newest one comes first.
     pub(super) async fn read_unfinished(&mut self) -> Result<Vec<UndoProgress>, Error> {
+        self.read("WHERE state = 'running' AND done_changes > 0 ORDER BY started_utc DESC").await
+    }
+
+    /// Returns the runs of an undo that have come to their end, but have left some rows.
+    pub(super) async fn read_runs_with_rest(&mut self, selection: &str) -> Result<Vec<UndoProgress>, Error> {
+        self.read(&format!("WHERE {HAS_REST} AND {}", equals_selection(selection))).await
+    }
+
+    async fn read(&mut self, clauses: &str) -> Result<Vec<UndoProgress>, Error> {
         let columns = "id, selection, through_ts, conflicts_through_ts, plan_digest, total_changes, done_changes, \
                        skipped_changes, take_back";
-        let unfinished = "WHERE state = 'running' AND done_changes > 0 ORDER BY started_utc DESC";
-        let rows = UNDO.select(&mut self.session, columns, unfinished).await.map_err(table_error)?;
+        let rows = UNDO.select(&mut self.session, columns, clauses).await.map_err(table_error)?;
         let unreadable = |row| UndoError::TableUnreadable { row: format!("{row:?}") }.into();
         rows.iter().map(|row| progress_of_row(row).ok_or_else(|| unreadable(row))).collect()
     }
 
-    /// Whether an undo of these changes has changed rows. It may be complete, interrupted or taken back.
+    /// Whether an undo of these changes has changed rows, and is complete, interrupted or taken back.
     pub(super) async fn has_changed_rows(&mut self, selection: &str) -> Result<bool, Error> {
         if !self.exists().await? {
             return Ok(false);
         }
-        let condition = format!("done_changes > 0 AND {}", equals_selection(selection));
+        let condition = format!("done_changes > 0 AND NOT ({HAS_REST}) AND {}", equals_selection(selection));
         let sql = format!("SELECT COUNT(*) FROM {} WHERE {condition}", self.name);
         Ok(self.session.fetch_number(&sql).await.map_err(table_error)? > 0)
     }
@@ -166,19 +181,19 @@ impl UndoTable {
         .await?;
         if may_repeat {
             let sql = format!(
-                "UPDATE {name} SET state = 'abandoned' WHERE state = 'running' AND id <> '{own_id}' AND {selection}"
+                "UPDATE {name} SET state = 'abandoned' WHERE (state = 'running' OR {HAS_REST}) AND id <> '{own_id}' AND {selection}"
             );
             self.execute(&sql).await?;
         } else {
             // A no-op UPDATE counts the latest committed rows. A SELECT could read the transaction's older snapshot.
             let sql = format!("UPDATE {name} SET state = state WHERE done_changes > 0 AND {selection}");
-            if self.execute(&sql).await? > 0 {
+            if self.execute(&sql).await? > undo.earlier_runs.len() as u64 {
                 return Err(UndoError::AlreadyRun { selection: selection_text(&undo.selection) }.into());
             }
         }
         if let Some((id, done)) = taken_back {
             let sql = format!(
-                "UPDATE {name} SET state = IF(state = 'running', 'abandoned', state) WHERE id = {} AND done_changes = {done}",
+                "UPDATE {name} SET state = IF(state = 'running' OR {HAS_REST}, 'abandoned', state) WHERE id = {} AND done_changes = {done}",
                 self.session.text_literal(id)
             );
             if self.execute(&sql).await? == 0 {
@@ -201,10 +216,9 @@ impl UndoTable {
         self.execute(BEGIN_SQL).await?;
         let state = if after.is_finished() { "finished" } else { "running" };
         let sql = format!(
-            "UPDATE {} SET state = '{state}', done_changes = {}, skipped_changes = {} WHERE id = {} AND state = 'running' AND done_changes = {}",
+            "UPDATE {} SET state = '{state}', done_changes = {} WHERE id = {} AND state = 'running' AND done_changes = {}",
             self.name,
             after.done,
-            after.skipped,
             self.session.text_literal(&before.id),
             before.done
         );
@@ -220,6 +234,12 @@ impl UndoTable {
         undo: &mut UndoProgress,
         after: &UndoProgress,
     ) -> Result<(), Error> {
+        let skipped = after.skipped + if after.is_finished() { after.left_out } else { 0 };
+        if skipped != undo.skipped {
+            let id = self.session.text_literal(&undo.id);
+            self.execute(&format!("UPDATE {} SET skipped_changes = {skipped} WHERE id = {id}", self.name))
+                .await?;
+        }
         undo.unconfirmed = after.done - undo.done;
         self.execute("COMMIT").await?;
         undo.clone_from(after);
@@ -250,7 +270,7 @@ impl UndoTable {
     }
 }
 
-/// Reads a row of the table, with the columns in the order of [`UndoTable::read_unfinished`].
+/// Reads a row of the table, with the columns in the order of [`UndoTable::read`].
 fn progress_of_row(row: &[Option<String>]) -> Option<UndoProgress> {
     let [id, selection, through, conflicts_through, plan_digest, total, done, skipped, take_back] = row
     else {
@@ -267,7 +287,7 @@ fn progress_of_row(row: &[Option<String>]) -> Option<UndoProgress> {
         done: number(done)?,
         skipped: number(skipped)?,
         take_back: take_back.clone()?,
-        unconfirmed: 0,
+        ..UndoProgress::default()
     };
     (progress.done <= progress.total).then_some(progress)
 }

@@ -1,5 +1,6 @@
 //! Tracks the values of rows in unique indexes. The undo can only restore such a value while no other row holds it.
 
+use std::collections::{HashMap, HashSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use binlog_catalog::{Index, Row, Table, Value};
@@ -21,6 +22,9 @@ pub(super) struct UniqueValueChange {
 /// changes. Also skips indexes on generated columns, whose values are not in the binlogs.
 pub(super) fn unique_value_changes(change: &GuardedChange) -> Vec<UniqueValueChange> {
     let table = &*change.table.table;
+    if table.indexes.iter().all(|index| index.primary || !index.unique) {
+        return Vec::new();
+    }
     let key = table.key_columns();
     let is_key = |index: &Index| {
         key.as_ref().is_some_and(|key| key.iter().eq(index.columns.iter().map(|column| &column.offset)))
@@ -66,6 +70,27 @@ fn hash_of(table: &Table, index: &Index, row: &Row) -> Option<u64> {
     Some(hasher.finish())
 }
 
+/// Extends `blocked` with all rows that need a unique value of a blocked row, transitively. A blocked row is not
+/// changed, so it never frees its values.
+pub(super) fn with_rows_that_wait(changes: &[GuardedChange], mut blocked: HashSet<usize>) -> HashSet<usize> {
+    let values: Vec<_> = changes.iter().map(unique_value_changes).collect();
+    let mut waiting_rows: HashMap<u64, usize> = HashMap::new();
+    for (index, values) in values.iter().enumerate() {
+        waiting_rows.extend(values.iter().filter_map(|value| Some((value.gained?, index))));
+    }
+    let mut unvisited: Vec<usize> = blocked.iter().copied().collect();
+    while let Some(index) = unvisited.pop() {
+        for kept_value in values.get(index).into_iter().flatten().filter_map(|value| value.lost) {
+            if let Some(waiting) = waiting_rows.remove(&kept_value)
+                && blocked.insert(waiting)
+            {
+                unvisited.push(waiting);
+            }
+        }
+    }
+    blocked
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
@@ -91,7 +116,13 @@ mod tests {
         };
         let changes = |table: &Table, expected, wanted| {
             let table = TableRef { schema: "d".into(), table: Arc::new(table.clone()) };
-            unique_value_changes(&GuardedChange { table, expected, wanted, copies: 1 })
+            unique_value_changes(&GuardedChange {
+                table,
+                expected,
+                wanted,
+                copies: 1,
+                guard: binlog_sink::Guard::Row,
+            })
         };
         let [change] = changes(&table, row("x", None), row("y", None))[..] else {
             panic!("one index changes")

@@ -24,7 +24,7 @@ mod sqlite_copy;
 mod statement;
 mod statement_text;
 mod supported_parts;
-mod table_diff;
+pub(crate) mod table_diff;
 #[cfg(test)]
 mod tests;
 mod unsupported_features;

@@ -10,6 +10,12 @@ use super::supported_parts::visible_columns;
 /// TiDB's job type for MODIFY and CHANGE COLUMN.
 const MODIFY_COLUMN_JOB: u8 = 12;
 
+/// Returns the old and the new id of each column that got a new one because `ddl` rewrote its values.
+pub fn new_column_ids(before: &Table, after: &Table, ddl: &Ddl) -> HashMap<i64, i64> {
+    let kept = TableDiff::new(before, after, ddl).kept.into_iter();
+    kept.map(|(old, new)| (old.id, new.id)).filter(|(old, new)| old != new).collect()
+}
+
 /// How the visible columns changed. All columns of the new version that are not in `kept` are added.
 #[derive(Debug)]
 pub(super) struct TableDiff<'a> {

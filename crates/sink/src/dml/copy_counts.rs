@@ -7,10 +7,10 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use binlog_catalog::{ChangeKind, Row};
-use binlog_database::literal;
 use binlog_types::CommitTs;
 
 use super::ordered_change::OrderedChange;
+use super::statement;
 use crate::sql::layout::Layout;
 
 /// How many copies of a row to insert or delete.
@@ -65,10 +65,8 @@ pub(crate) fn net_copy_counts<'r, 'a: 'r>(
 fn row_text(layout: &Layout, row: &Row) -> String {
     let mut text = String::new();
     for offset in &layout.written_columns {
-        if let (Some(Some(value)), Some(column)) = (row.get(*offset), layout.column(*offset)) {
-            literal::push_literal(&mut text, value, column);
-            text.push(',');
-        }
+        statement::push_value(&mut text, layout, *offset, row);
+        text.push(',');
     }
     text
 }

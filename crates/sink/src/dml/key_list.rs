@@ -1,6 +1,7 @@
 //! Writes the condition that finds many rows by their keys, in the MySQL dialect.
 
-use binlog_catalog::Row;
+use binlog_catalog::{Row, Value};
+use binlog_database::{DbKind, literal};
 
 use super::statement::{push_value, quoted_column};
 use crate::sql::layout::Layout;
@@ -29,7 +30,38 @@ impl KeyList {
     /// Appends the key of `row` to `sql`. Push keys in sorted order, so that keys with equal leading columns share a
     /// group. Returns false, without appending, if the key would need a group beyond [`MAX_GROUPS`].
     pub(crate) fn push(&mut self, sql: &mut String, layout: &Layout, row: &Row) -> bool {
-        let key = layout.key_offsets.as_deref().unwrap_or_default();
+        self.push_columns(sql, layout, layout.key_offsets.as_deref().unwrap_or_default(), row)
+    }
+
+    /// Writes the whole condition for the values of `rows` in `columns`. `None`: the server could not compare one of them.
+    ///
+    /// TiDB scans the table for a long OR of whole rows. With this condition before it, it uses the index.
+    pub(crate) fn of<'a>(
+        layout: &Layout,
+        columns: &[usize],
+        rows: impl IntoIterator<Item = &'a Row>,
+    ) -> Option<String> {
+        let (mut list, mut sql) = (KeyList::default(), String::from("("));
+        for row in rows {
+            for &offset in columns {
+                match row.get(offset)?.as_ref()? {
+                    Value::Null => return None,
+                    Value::Text(bytes)
+                        if layout.kind != DbKind::TiDb && !is_storable(layout, offset, bytes) =>
+                    {
+                        return None;
+                    }
+                    _ => {}
+                }
+            }
+            // The caller limits the number of rows.
+            list.group_count = list.group_count.min(1);
+            list.push_columns(&mut sql, layout, columns, row);
+        }
+        (list.group_count > 0).then(|| sql + Self::CLOSING + ")")
+    }
+
+    fn push_columns(&mut self, sql: &mut String, layout: &Layout, key: &[usize], row: &Row) -> bool {
         let Some((last_offset, leading_offsets)) = key.split_last() else { return false };
         let mut group = String::from("(");
         for offset in leading_offsets {
@@ -56,4 +88,11 @@ impl KeyList {
         push_value(sql, layout, *last_offset, row);
         true
     }
+}
+
+/// Whether every server stores this text unchanged in the column.
+pub(crate) fn is_storable(layout: &Layout, offset: usize, bytes: &[u8]) -> bool {
+    let text_and_column = std::str::from_utf8(bytes).ok().zip(layout.column(offset));
+    bytes.is_ascii()
+        || text_and_column.is_some_and(|(text, column)| literal::lossy_text(text, column).is_none())
 }

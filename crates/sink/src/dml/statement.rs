@@ -6,6 +6,7 @@ use binlog_catalog::{Column, IndexColumn, Row, Value};
 use binlog_database::names::{backtick, mysql_table};
 use binlog_database::{DbKind, literal};
 
+use crate::sql::json;
 use crate::sql::layout::Layout;
 
 pub(crate) fn quoted_column(layout: &Layout, offset: usize) -> String {
@@ -48,9 +49,7 @@ pub(crate) fn push_row(out: &mut String, layout: &Layout, columns: &[usize], row
 /// Appends one value, or DEFAULT if the row has none.
 pub(crate) fn push_value(out: &mut String, layout: &Layout, offset: usize, row: &Row) {
     match (row.get(offset), layout.column(offset)) {
-        (Some(Some(Value::Json(json))), Some(_)) if layout.kind.has_json_type() => {
-            literal::push_text(out, &json.typed_text().unwrap_or_else(|e| e.to_string()));
-        }
+        (Some(Some(Value::Json(value))), Some(_)) => out.push_str(&json::value(layout, value)),
         (Some(Some(Value::Text(bytes))), Some(column)) => match stored_text(layout, bytes, column) {
             Some(text) => literal::push_text(out, &text),
             None => literal::push_hex(out, bytes),
@@ -65,6 +64,7 @@ fn stored_text<'a>(layout: &Layout, bytes: &'a [u8], column: &Column) -> Option<
     match std::str::from_utf8(bytes) {
         Ok(text) => Some(text.into()),
         Err(_) if layout.kind == DbKind::TiDb => None,
+        Err(_) if layout.is_portable && literal::is_latin1(column) => None,
         Err(_) => Some(literal::decode_text(bytes, column).into()),
     }
 }
@@ -194,9 +194,7 @@ pub(crate) fn equal_row_condition(layout: &Layout, row: &Row) -> String {
         let mut literal = String::new();
         push_value(&mut literal, layout, offset, row);
         match value {
-            Value::Json(_) if layout.kind.has_json_type() => {
-                out.push_str(&format!("{name} <=> CAST({literal} AS JSON)"))
-            }
+            Value::Json(value) => out.push_str(&json::condition(layout, &name, value)),
             Value::Text(bytes) => match stored_text(layout, bytes, column) {
                 None => out.push_str(&format!("{name} <=> {literal}")),
                 Some(text) => {
@@ -204,6 +202,12 @@ pub(crate) fn equal_row_condition(layout: &Layout, row: &Row) -> String {
                     let hex = literal::hex(text.as_bytes());
                     match literal::lossy_text(&text, column).filter(|_| layout.kind != DbKind::TiDb) {
                         None => out.push_str(&format!("{name} <=> {literal} AND {stored_bytes} <=> {hex}")),
+                        Some(lossy) if layout.is_portable => {
+                            out.push_str(&format!(
+                                "{stored_bytes} IN ({hex}, {})",
+                                literal::hex(lossy.as_bytes())
+                            ));
+                        }
                         // The destination's column may have the source's character set, or utf8mb4.
                         Some(lossy) => {
                             let lossy = literal::hex(lossy.as_bytes());
@@ -218,6 +222,11 @@ pub(crate) fn equal_row_condition(layout: &Layout, row: &Row) -> String {
         }
     }
     out
+}
+
+/// Like [`equal_row_condition`], for a statement with a LIMIT: the best matches come first.
+pub(crate) fn best_row_condition(layout: &Layout, row: &Row) -> String {
+    equal_row_condition(layout, row) + &json::order_by_types(layout, row)
 }
 
 #[cfg(test)]

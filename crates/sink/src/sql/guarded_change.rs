@@ -1,8 +1,8 @@
-//! Writes statements that change a row only if it has the expected values.
+//! A change that must happen only if its row has the expected values.
 
 use std::fmt::Write as _;
 
-use binlog_catalog::{Column, Row, TableRef, Value, flag};
+use binlog_catalog::{Row, TableRef, Value};
 use binlog_database::literal;
 use binlog_database::names::backtick;
 
@@ -20,38 +20,30 @@ pub struct GuardedChange {
     pub wanted: Option<Row>,
     /// Number of identical rows to insert or delete in a keyless table. Otherwise 1.
     pub copies: u64,
+    /// Which values of `expected` the row must have.
+    pub guard: Guard,
 }
 
-/// The statement of a [`GuardedChange`].
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct GuardedStatement {
-    /// The SQL, with a semicolon at the end.
-    pub sql: String,
-    /// The number of rows that the statement changes if the row is as expected.
-    pub changed_rows: u64,
+/// The values by which a statement recognises its row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Guard {
+    /// All values.
+    Row,
+    /// The key, and the values that the update changes. Others may change the rest of the row at any time.
+    Columns,
 }
 
-/// Writes the change as SQL that MySQL, MariaDB and TiDB all accept. If the row is not as expected, the statement
-/// changes nothing, or fails. `None`: there is nothing to change.
-pub fn render_guarded_change(change: &GuardedChange) -> Option<GuardedStatement> {
+/// Returns the text of a change in version 1 of an undo's digest. An interrupted undo has saved that digest, so this text
+/// must stay as it is. No server runs it.
+pub fn first_digest_text(change: &GuardedChange) -> Option<String> {
     let layout = Layout::new(&change.table);
     let sql = match (&change.expected, &change.wanted) {
         (None, None) => return None,
         (Some(expected), None) => {
             let condition = expected_row_condition(&layout, expected);
-            statement::delete_where(&layout, &condition, change.copies)
+            statement::delete_where(&layout, &condition, 1)
         }
-        (None, Some(wanted)) => {
-            let columns = layout.columns_with_value(wanted);
-            let mut sql = statement::insert_head("INSERT", &layout, &columns);
-            for copy in 0..change.copies {
-                if copy > 0 {
-                    sql.push(',');
-                }
-                statement::push_row(&mut sql, &layout, &columns, wanted);
-            }
-            sql
-        }
+        (None, Some(wanted)) => statement::insert_row("INSERT", &layout, wanted),
         (Some(expected), Some(wanted)) => {
             let changed = |(new, old): (&Option<Value>, _)| new.as_ref().filter(|_| new != old).cloned();
             let changed_values: Row = wanted.iter().zip(expected).map(changed).collect();
@@ -59,10 +51,8 @@ pub fn render_guarded_change(change: &GuardedChange) -> Option<GuardedStatement>
             if assignments.is_empty() {
                 return None;
             }
-            // The server sets ON UPDATE CURRENT_TIMESTAMP columns to now, unless the UPDATE assigns them.
-            let updates_itself = |c: &Column| c.is_writable() && c.ty.flag & flag::ON_UPDATE_NOW != 0;
             let columns = layout.table.table.columns.iter().zip(&changed_values);
-            for (column, _) in columns.filter(|(c, value)| updates_itself(c) && value.is_none()) {
+            for (column, _) in columns.filter(|(c, value)| c.updates_itself() && value.is_none()) {
                 let name = backtick(&column.name);
                 let _ = write!(assignments, ",{name} = {name}");
             }
@@ -70,11 +60,9 @@ pub fn render_guarded_change(change: &GuardedChange) -> Option<GuardedStatement>
             statement::update_where(&layout, &assignments, &condition)
         }
     };
-    Some(GuardedStatement { sql: sql + ";", changed_rows: change.copies })
+    Some(sql + ";")
 }
 
-/// Writes the condition that finds rows by all values of `row`. MySQL and TiDB compare JSON values as JSON, because
-/// their text formats differ. MariaDB has no JSON type: it ignores the versioned comments, and compares the text.
 fn expected_row_condition(layout: &Layout, row: &Row) -> String {
     let is_json = |v: &Option<Value>| matches!(v, Some(Value::Json(_)));
     let without_json: Row = row.iter().map(|v| if is_json(v) { None } else { v.clone() }).collect();
@@ -94,7 +82,7 @@ fn expected_row_condition(layout: &Layout, row: &Row) -> String {
 mod tests {
     use std::sync::Arc;
 
-    use binlog_catalog::{ColumnType, TableBuilder};
+    use binlog_catalog::{ColumnType, TableBuilder, flag};
     use binlog_types::{SchemaVersion, TableId};
 
     use super::*;
@@ -109,9 +97,14 @@ mod tests {
         let table = TableRef { schema: "d".into(), table: Arc::new(table) };
         let row = |v: i64| Some(vec![Some(Value::Int(1)), Some(Value::Int(v))]);
         let sql = |expected, wanted| {
-            render_guarded_change(&GuardedChange { table: table.clone(), expected, wanted, copies: 1 })
-                .map(|statement| statement.sql)
-                .unwrap_or_default()
+            first_digest_text(&GuardedChange {
+                table: table.clone(),
+                expected,
+                wanted,
+                copies: 1,
+                guard: Guard::Row,
+            })
+            .unwrap_or_default()
         };
         assert_eq!(sql(row(2), row(1)), "UPDATE `d`.`t` SET `v` = 1 WHERE `id` <=> 1 AND `v` <=> 2 LIMIT 1;");
         assert_eq!(sql(row(2), None), "DELETE FROM `d`.`t` WHERE `id` <=> 1 AND `v` <=> 2 LIMIT 1;");
@@ -130,8 +123,8 @@ mod tests {
         table.columns[2].ty.flag |= flag::ON_UPDATE_NOW;
         let table = TableRef { schema: "d".into(), table: Arc::new(table) };
         let row = |v: i64| Some(vec![Some(Value::Int(1)), Some(Value::Int(v)), Some(Value::Null)]);
-        let change = GuardedChange { table, expected: row(2), wanted: row(1), copies: 1 };
-        let sql = render_guarded_change(&change).unwrap().sql;
+        let change = GuardedChange { table, expected: row(2), wanted: row(1), copies: 1, guard: Guard::Row };
+        let sql = first_digest_text(&change).unwrap();
         assert!(sql.starts_with("UPDATE `d`.`t` SET `v` = 1,`at` = `at` WHERE "), "{sql}");
     }
 }

@@ -31,6 +31,8 @@ pub(crate) struct Layout {
     pub(crate) lacks_changes: bool,
     /// The kind of the destination.
     pub(crate) kind: DbKind,
+    /// The statements are for a script, and must run in MySQL, MariaDB and TiDB. `kind` is MariaDB then.
+    pub(crate) is_portable: bool,
     /// Positions of the columns by which the sink finds a row. `None`: the table has no key.
     pub(crate) key_offsets: Option<Vec<usize>>,
     pub(crate) unique_keys: UniqueKeys,
@@ -40,6 +42,11 @@ impl Layout {
     /// Creates the layout for a destination that has the same columns. The default kind is MariaDB.
     pub(crate) fn new(table: &TableRef) -> Self {
         Self::for_destination(table, &TableDifferences::default())
+    }
+
+    /// Creates the layout for a kind of server. `None`: for a script that runs in all of them.
+    pub(crate) fn for_server(table: &TableRef, kind: Option<DbKind>) -> Self {
+        Layout { kind: kind.unwrap_or(DbKind::MariaDb), is_portable: kind.is_none(), ..Self::new(table) }
     }
 
     /// Sets the kind of the destination.
@@ -62,6 +69,7 @@ impl Layout {
             has_extra_columns,
             lacks_changes: false,
             kind: DbKind::MariaDb,
+            is_portable: false,
             key_offsets,
             unique_keys,
         }

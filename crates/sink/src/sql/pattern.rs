@@ -4,6 +4,7 @@ use binlog_catalog::{Row, Table};
 use binlog_database::literal;
 use binlog_database::names::{backtick, double_quote};
 
+use crate::dml::key_list::KeyList;
 use crate::dml::statement;
 use crate::sql::layout::Layout;
 
@@ -66,17 +67,39 @@ impl RowPattern<'_> {
     }
 }
 
+pub(crate) fn key_of(layout: &Layout) -> &[usize] {
+    layout.key_offsets.as_deref().unwrap_or_default()
+}
+
+/// Joins the `conditions` of `rows` by OR, so that the server looks the rows up in the index over `columns`.
+pub(crate) fn any_condition<'a>(
+    layout: &Layout,
+    columns: &[usize],
+    rows: impl IntoIterator<Item = &'a Row>,
+    conditions: &[String],
+) -> String {
+    let any = conditions.join(" OR ");
+    match KeyList::of(layout, columns, rows) {
+        Some(keys) => format!("{keys} AND ({any})"),
+        None => any,
+    }
+}
+
 /// Writes a query that counts the rows that match at least one pattern.
 pub(crate) fn count_any_query(layout: &Layout, patterns: &[RowPattern<'_>]) -> String {
     let conditions: Vec<String> = patterns.iter().map(|pattern| pattern.mysql_condition(layout)).collect();
-    format!("SELECT COUNT(*) FROM {} WHERE {}", statement::quoted_table(layout), conditions.join(" OR "))
+    let any =
+        any_condition(layout, key_of(layout), patterns.iter().map(|pattern| pattern.values), &conditions);
+    format!("SELECT COUNT(*) FROM {} WHERE {any}", statement::quoted_table(layout))
 }
 
 /// Writes a query that counts for each pattern how many rows match it. See [`count_query`].
 pub(crate) fn count_copies_query(layout: &Layout, patterns: &[RowPattern<'_>]) -> String {
     let conditions: Vec<String> = patterns.iter().map(|pattern| pattern.mysql_condition(layout)).collect();
     let table = statement::quoted_table(layout);
-    count_query(&table, conditions.iter().map(String::as_str), &conditions.join(" OR "))
+    let any =
+        any_condition(layout, key_of(layout), patterns.iter().map(|pattern| pattern.values), &conditions);
+    count_query(&table, conditions.iter().map(String::as_str), &any)
 }
 
 /// Converts the result of a [`count_copies_query`] to one count per pattern. `patterns` is the number of patterns.

@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 use std::str::FromStr;
 
+use binlog_catalog::sql::tokens;
 use binlog_catalog::{ChangeKind, Ddl, Row, Transaction};
 use binlog_database::{DbKind, literal};
 
@@ -13,12 +14,18 @@ use crate::dml::statement;
 use crate::sql::layout::Layout;
 use crate::warn_once::WarnOnce;
 
-/// Session settings that this crate's SQL text needs. Write them at the start of a script. Some are in comments that
-/// only MariaDB or TiDB execute. Older `mysql` clients send comments only with the option `--comments`.
+/// Session settings that this crate's SQL text needs. Write them at the start of a script.
+///
+/// Each server refuses the settings of the others. The stock clients drop the comments that only one server runs, so the
+/// script asks the server what it is. The comments serve a TiDB that hides its name.
 pub const SESSION_SQL: &str = "SET NAMES utf8mb4;\nSET time_zone = '+00:00';\n\
     SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES';\n\
     SET autocommit = 1, sql_safe_updates = 0;\n\
-    SET foreign_key_checks = 0 /*M! , check_constraint_checks = 0 */ /*T! , allow_auto_random_explicit_insert = 1 */;\n";
+    SET foreign_key_checks = 0 /*M! , check_constraint_checks = 0 */ /*T! , allow_auto_random_explicit_insert = 1 */;\n\
+    SET @own_settings = CASE \
+    WHEN @@version_comment LIKE '%TiDB%' THEN 'SET allow_auto_random_explicit_insert = 1, tidb_txn_mode = ''pessimistic''' \
+    WHEN VERSION() LIKE '%MariaDB%' THEN 'SET check_constraint_checks = 0' ELSE 'SET foreign_key_checks = 0' END;\n\
+    PREPARE own_settings FROM @own_settings;\nEXECUTE own_settings;\nDEALLOCATE PREPARE own_settings;\n";
 
 /// Starts a transaction in which each statement reports conflicts immediately. In optimistic mode, TiDB would report
 /// some of them only at COMMIT. Other servers ignore the comment.
@@ -64,14 +71,16 @@ pub fn render_dml_sql(txn: &Transaction, dialect: SqlDialect) -> Vec<String> {
     txn.changes
         .iter()
         .map(|change| {
-            let layout = Layout::new(&change.table).with_kind(dialect.into());
+            // Users also run the default dialect in MySQL and TiDB.
+            let layout =
+                Layout::for_server(&change.table, (dialect != SqlDialect::MariaDb).then(|| dialect.into()));
             let condition = |row: &Row| match layout.key_offsets {
                 Some(_)
                     if layout.check_value_count(row, txn.commit_ts).is_ok() && layout.has_key_values(row) =>
                 {
                     statement::key_condition(&layout, row)
                 }
-                _ => statement::equal_row_condition(&layout, row),
+                _ => statement::best_row_condition(&layout, row),
             };
             match &change.kind {
                 ChangeKind::Insert(row) => statement::insert_row("INSERT", &layout, row) + ";",
@@ -87,6 +96,7 @@ pub fn render_dml_sql(txn: &Transaction, dialect: SqlDialect) -> Vec<String> {
 
 /// Writes a DDL as SQL. Returns a comment with the reason if the database does not support the DDL.
 pub fn render_ddl_sql(ddl: &Ddl, dialect: SqlDialect) -> Vec<String> {
+    let is_tidb = dialect == SqlDialect::TiDb;
     let dialect = Dialect::new(dialect.into(), HashSet::new());
     match ddl::plan(&dialect, ddl, &BinContents::default(), false, &mut WarnOnce::default()) {
         Ok(statements) => {
@@ -101,7 +111,9 @@ pub fn render_ddl_sql(ddl: &Ddl, dialect: SqlDialect) -> Vec<String> {
                 lines.extend(
                     modes.iter().map(|modes| format!("SET sql_mode = CONCAT(@@sql_mode, ',{modes}');")),
                 );
-                lines.push(format!("{};", statement.sql.trim().trim_end_matches(';')));
+                let sql =
+                    if is_tidb { uncomment_tidb_clauses(&statement.sql) } else { statement.sql.to_string() };
+                lines.push(format!("{};", sql.trim().trim_end_matches(';')));
                 lines.extend(
                     modes.map(|_| "SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES';".to_owned()),
                 );
@@ -113,6 +125,18 @@ pub fn render_ddl_sql(ddl: &Ddl, dialect: SqlDialect) -> Vec<String> {
     }
 }
 
+/// Makes plain text of the clauses in `/*T! … */`, because the stock clients drop these comments.
+fn uncomment_tidb_clauses(sql: &str) -> String {
+    let (mut out, mut copied) = (String::new(), 0);
+    for token in tokens(sql) {
+        let between = sql.get(copied..token.start).unwrap_or_default();
+        out.push_str(if between.trim().is_empty() { between } else { " " });
+        out.push_str(token.text);
+        copied = token.end();
+    }
+    out
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
@@ -121,6 +145,13 @@ mod tests {
     use binlog_types::{CommitTs, SchemaVersion, StartTs, TableId};
 
     use super::*;
+
+    #[test]
+    fn no_clause_for_tidb_stays_in_a_comment() {
+        let sql = "CREATE TABLE t (a BIGINT KEY /*T![auto_rand] AUTO_RANDOM(5) */ COMMENT '/*T! x */') /*T! PRE_SPLIT_REGIONS=2 */";
+        let plain = "CREATE TABLE t (a BIGINT KEY AUTO_RANDOM(5) COMMENT '/*T! x */') PRE_SPLIT_REGIONS=2";
+        assert_eq!(uncomment_tidb_clauses(sql), plain);
+    }
 
     #[test]
     fn each_change_becomes_one_statement() {

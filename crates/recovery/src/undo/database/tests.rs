@@ -1,5 +1,6 @@
 //! Undoes captured traffic in parts. After all interruptions, the database must be as after an undo in one transaction.
 
+mod busy;
 mod races;
 mod taken_back;
 mod users;
@@ -124,7 +125,6 @@ fn updated_account(mut plan: UndoPlan) -> i64 {
 async fn an_undo_resumes_after_a_kill_and_after_a_conflict() {
     let events = events("txn");
     let (after, through) = (mark("txn", "t006"), mark("txn", "t012"));
-    // Without the large keyless table: checking each of its rows reads the whole table.
     let filter = || TableFilter::new(&["bank".into()], &[("churn".into(), "t0".into())], &[], &[]).unwrap();
     let plan = || {
         let scope = UndoScope { filter: filter(), ..scope(after, through) };
@@ -196,9 +196,9 @@ async fn an_undo_resumes_after_a_kill_and_after_a_conflict() {
     }
     assert_same(&expected, &actual, &Comparison::exact());
 
-    // A second undo of the same changes changes nothing.
-    let again = run(&settings, plan()).await.unwrap_err();
-    assert!(matches!(cause(&again), UndoError::AlreadyRun { .. }), "{again}");
+    // A second run finds only the row that is left.
+    let again = run(&settings, plan()).await.unwrap();
+    assert_eq!(again.outcome(), "0 rows came back, 1 are left");
     (settings.skip_conflicts, settings.restart) = (false, true);
     let again = run(&settings, plan()).await.unwrap_err();
     assert!(matches!(cause(&again), UndoError::RowChanged { .. }), "{again}");

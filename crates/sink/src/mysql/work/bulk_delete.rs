@@ -20,6 +20,7 @@ use crate::dml::statement;
 use crate::error::check_copies;
 use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::work::row_statement::{Limits, RowError};
+use crate::sql::json;
 use crate::sql::layout::Layout;
 use crate::sql::pattern::count_query;
 
@@ -67,13 +68,17 @@ fn plan_group<'a>(
     if rows.len() >= MIN_ROWS {
         deletes.push(PlannedDelete::Bulk(BulkDelete::new(layout, rows)));
     } else {
-        deletes.extend(rows.into_iter().map(|(row, condition)| PlannedDelete::Single(row, condition)));
+        for (row, condition) in rows {
+            deletes.push(PlannedDelete::Single(row, condition + &json::order_by_types(layout, row.row)));
+        }
     }
 }
 
 #[derive(Debug)]
 struct RowToDelete {
     condition: String,
+    /// See [`json::order_by_types`].
+    order: String,
     copies: u64,
     location: ErrorLocation,
 }
@@ -95,6 +100,7 @@ impl BulkDelete {
         let location = layout.location_at(rows.last().map_or(CommitTs::ZERO, |(row, _)| row.commit_ts));
         let rows = rows.into_iter().map(|(row, condition)| RowToDelete {
             condition,
+            order: json::order_by_types(layout, row.row),
             copies: row.difference.unsigned_abs(),
             location: layout.location_at(row.commit_ts),
         });
@@ -110,8 +116,11 @@ impl BulkDelete {
                 expected += found;
                 continue;
             }
-            let sql = format!("DELETE FROM {} WHERE {} LIMIT {}", self.table, row.condition, row.copies);
-            let deleted = if found < row.copies { found } else { self.delete(connection, &sql).await? };
+            let RowToDelete { condition, order, copies, .. } = row;
+            let sql = format!("DELETE FROM {} WHERE {condition}{order} LIMIT {copies}", self.table);
+            // The copies may have been counted for another row that differs only in the types inside its JSON.
+            let is_missing = found < *copies && order.is_empty();
+            let deleted = if is_missing { found } else { self.delete(connection, &sql).await? };
             check_copies(&row.location, "delete", (row.copies, deleted), &sql)
                 .map_err(RowError::Permanent)?;
         }

@@ -328,11 +328,11 @@ fn plan_one_by_one<'r, 'a: 'r>(
                 continue;
             }
             ChangeKind::Delete(values) => {
-                let condition = statement::equal_row_condition(layout, values);
+                let condition = statement::best_row_condition(layout, values);
                 (statement::delete_where(layout, &condition, 1), "delete")
             }
             ChangeKind::Update { before, after } => {
-                let condition = statement::equal_row_condition(layout, before);
+                let condition = statement::best_row_condition(layout, before);
                 let assignments = statement::assignments(layout, after);
                 (statement::update_where(layout, &assignments, &condition), "update")
             }

@@ -1,0 +1,41 @@
+//! Lets a thread that may block, for example on temporary files, prepare work for a task.
+
+use binlog_types::CommitTs;
+use tokio::sync::mpsc::{self, Receiver};
+use tokio::task::JoinHandle;
+
+use crate::error::Error;
+
+/// An item may take megabytes.
+const MAX_WAITING_ITEMS: usize = 2;
+
+/// A thread that sends items, and then returns a `T`. It ends soon after this is dropped.
+pub(crate) struct Producer<Item, T> {
+    receiver: Receiver<Item>,
+    thread: JoinHandle<Result<T, Error>>,
+    position: CommitTs,
+}
+
+impl<Item: Send + 'static, T: Send + 'static> Producer<Item, T> {
+    /// `produce` gets the function that sends an item. `position` is only used in errors.
+    pub(crate) fn start(
+        position: CommitTs,
+        produce: impl FnOnce(&dyn Fn(Item) -> Result<(), Error>) -> Result<T, Error> + Send + 'static,
+    ) -> Self {
+        let (sender, receiver) = mpsc::channel(MAX_WAITING_ITEMS);
+        // A closed receiver means that the task has failed with an error of its own.
+        let send = move |item| sender.blocking_send(item).map_err(|_| Error::ReceiverClosed);
+        Producer { receiver, thread: tokio::task::spawn_blocking(move || produce(&send)), position }
+    }
+
+    /// `None`: the thread has ended. Only [`Producer::finish`] tells whether it has sent everything.
+    pub(crate) async fn next(&mut self) -> Option<Item> {
+        self.receiver.recv().await
+    }
+
+    /// Ends the thread, and returns its result.
+    pub(crate) async fn finish(self) -> Result<T, Error> {
+        drop(self.receiver);
+        self.thread.await.unwrap_or(Err(Error::ReaderPanicked { position: self.position }))
+    }
+}

@@ -1,0 +1,280 @@
+//! Changes many rows with one statement, and each one only if it has its expected values.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+
+use binlog_catalog::Row;
+use binlog_database::DbKind;
+
+use super::fingerprints::Fingerprints;
+use super::guarded_change::{Guard, GuardedChange};
+use super::json;
+use super::layout::Layout;
+use super::pattern::key_of;
+use super::row_values::{RowValues, fit_case};
+use crate::dml::key_list::KeyList;
+use crate::dml::statement::{self, quoted_column};
+
+/// Each row needs a bit in [`GuardedGroup::state_query`]. Larger groups save nothing: a server compares each row with
+/// every branch of a CASE.
+const MAX_ROWS: usize = 62;
+/// A group ends when its rows take this much memory. Servers refuse statements that are too long.
+const MAX_BYTES: usize = 256 << 10;
+/// All groups end when their rows take this much memory together.
+const MAX_OPEN_BYTES: usize = 8 << 20;
+
+/// What a statement does with the columns. The changes of a group have the same shape.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Shape {
+    /// The columns that must have their expected values.
+    guarded: Vec<usize>,
+    /// The columns that get their wanted values.
+    written: Vec<usize>,
+    /// Columns with ON UPDATE CURRENT_TIMESTAMP that get their wanted values only if they still have the expected ones.
+    optional: Vec<usize>,
+    /// How many copies of each keyless row to delete. 0: this is another kind of change.
+    deleted_copies: u64,
+}
+
+impl Shape {
+    /// `None`: there is nothing to change.
+    fn of(layout: &Layout, change: &GuardedChange) -> Option<Self> {
+        let columns =
+            |row: &Option<Row>| row.as_ref().map(|row| layout.columns_with_value(row)).unwrap_or_default();
+        let mut shape = Shape {
+            guarded: columns(&change.expected),
+            written: columns(&change.wanted),
+            ..Shape::default()
+        };
+        match (&change.expected, &change.wanted) {
+            (None, None) => return None,
+            (Some(_), None) if layout.key_offsets.is_none() => shape.deleted_copies = change.copies,
+            (Some(expected), Some(wanted)) => {
+                shape.written.retain(|offset| expected.get(*offset) != wanted.get(*offset));
+                shape.written.first()?;
+                if change.guard == Guard::Columns {
+                    let updates_itself =
+                        |offset: &usize| layout.column(*offset).is_some_and(|c| c.updates_itself());
+                    if !shape.written.iter().all(updates_itself) {
+                        (shape.optional, shape.written) = shape.written.into_iter().partition(updates_itself);
+                    }
+                    shape
+                        .guarded
+                        .retain(|offset| shape.written.contains(offset) || key_of(layout).contains(offset));
+                }
+            }
+            _ => {}
+        }
+        Some(shape)
+    }
+}
+
+/// Sorts changes into groups. Only a run of deletes, of updates or of inserts in one table changes its order.
+#[derive(Debug)]
+pub struct GuardedGroups {
+    server: Option<DbKind>,
+    /// The table of the open groups, and whether their changes have an expected and a wanted row.
+    run: Option<(Arc<Layout>, [bool; 2])>,
+    /// The changes of each open group, and their size.
+    open: BTreeMap<Shape, (Vec<GuardedChange>, usize)>,
+    open_bytes: usize,
+}
+
+impl GuardedGroups {
+    /// The groups write their statements for this kind of server. `None`: for a script that runs in all of them.
+    pub fn new(server: Option<DbKind>) -> Self {
+        GuardedGroups { server, run: None, open: BTreeMap::new(), open_bytes: 0 }
+    }
+
+    /// Adds a change whose rows take `bytes` of memory. Returns the groups that are complete.
+    pub fn add(&mut self, change: GuardedChange, bytes: usize) -> Vec<GuardedGroup> {
+        let kind = [change.expected.is_some(), change.wanted.is_some()];
+        let continues = self.run.as_ref().is_some_and(|(layout, run_kind)| {
+            *run_kind == kind && Arc::ptr_eq(&layout.table.table, &change.table.table)
+        });
+        let mut complete =
+            if continues && self.open_bytes < MAX_OPEN_BYTES { Vec::new() } else { self.finish() };
+        let (layout, _) =
+            self.run.get_or_insert_with(|| (Arc::new(Layout::for_server(&change.table, self.server)), kind));
+        let Some(shape) = Shape::of(layout, &change) else { return complete };
+        if bytes >= MAX_BYTES || !can_share(layout, &shape, &change) {
+            complete.push(GuardedGroup::new(layout, shape, vec![change]));
+            return complete;
+        }
+        let (changes, group_bytes) = self.open.entry(shape.clone()).or_default();
+        changes.push(change);
+        *group_bytes += bytes;
+        self.open_bytes += bytes;
+        let is_full = match shape.deleted_copies {
+            0 => changes.len() >= MAX_ROWS || *group_bytes >= MAX_BYTES,
+            _ => changes.len() >= Fingerprints::MAX_ROWS,
+        };
+        if is_full && let Some((changes, bytes)) = self.open.remove(&shape) {
+            self.open_bytes -= bytes;
+            complete.push(GuardedGroup::new(layout, shape, changes));
+        }
+        complete
+    }
+
+    /// Ends and returns the open groups.
+    pub fn finish(&mut self) -> Vec<GuardedGroup> {
+        let Some((layout, _)) = self.run.take() else { return Vec::new() };
+        self.open_bytes = 0;
+        let open = std::mem::take(&mut self.open).into_iter();
+        open.map(|(shape, (changes, _))| GuardedGroup::new(&layout, shape, changes)).collect()
+    }
+}
+
+/// Whether a statement for several rows can find this row, and write its values.
+fn can_share(layout: &Layout, shape: &Shape, change: &GuardedChange) -> bool {
+    let (key, row) = (key_of(layout), change.expected.as_ref().or(change.wanted.as_ref()));
+    let fit = |columns: &[usize], row: &Row| columns.iter().all(|offset| fit_case(layout, *offset, row));
+    let is_found = row.is_some_and(|row| fit(key, row)) || KeyList::of(layout, key, row).is_some();
+    is_found
+        && change
+            .expected
+            .as_ref()
+            .and(change.wanted.as_ref())
+            .is_none_or(|wanted| fit(&shape.written, wanted))
+}
+
+/// The two states of a row that a [`GuardedChange`] knows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RowState {
+    /// The change can happen.
+    Expected,
+    /// The change has happened.
+    Wanted,
+}
+
+/// Similar changes of one table.
+#[derive(Debug)]
+pub struct GuardedGroup {
+    layout: Arc<Layout>,
+    shape: Shape,
+    /// Never empty.
+    changes: Vec<GuardedChange>,
+    statement: OnceLock<String>,
+}
+
+impl GuardedGroup {
+    fn new(layout: &Arc<Layout>, shape: Shape, changes: Vec<GuardedChange>) -> Self {
+        GuardedGroup { layout: Arc::clone(layout), shape, changes, statement: OnceLock::new() }
+    }
+
+    /// The changes. There is at least one.
+    pub fn changes(&self) -> &[GuardedChange] {
+        &self.changes
+    }
+
+    /// The group of only the change with this index.
+    #[must_use]
+    pub fn only(&self, index: usize) -> Self {
+        Self::new(&self.layout, self.shape.clone(), vec![self.changes[index].clone()])
+    }
+
+    /// How many rows change if all are as expected.
+    pub fn row_count(&self) -> u64 {
+        self.changes.iter().map(|change| change.copies).sum()
+    }
+
+    /// Whether the group deletes several rows of a keyless table. No single statement can do that: use
+    /// [`GuardedGroup::fingerprints`], and [`GuardedGroup::only`] for the rest.
+    pub fn is_search(&self) -> bool {
+        self.shape.deleted_copies > 0 && self.changes.len() > 1
+    }
+
+    /// The fingerprints of a search. `None`: they do not help.
+    pub fn fingerprints(&self) -> Option<Fingerprints> {
+        Fingerprints::new(&self.layout, &self.rows(RowState::Expected))
+    }
+
+    /// The rows in a state. Empty if they do not exist in it.
+    pub fn rows(&self, state: RowState) -> Vec<&Row> {
+        let rows = self.changes.iter().map(|change| match state {
+            RowState::Expected => &change.expected,
+            RowState::Wanted => &change.wanted,
+        });
+        rows.flatten().collect()
+    }
+
+    /// The statement, without a semicolon. It leaves out the rows that are not as expected, and fails if a key or a unique
+    /// value is taken. Only the first call writes it.
+    pub fn statement(&self) -> &str {
+        self.statement.get_or_init(|| self.write("", ""))
+    }
+
+    /// Like [`GuardedGroup::statement`], but also leaves out the rows whose key or unique value is taken.
+    pub fn lenient_statement(&self) -> String {
+        self.write(" IGNORE", "")
+    }
+
+    /// Like [`GuardedGroup::statement`], for the delete or update of one row that must only happen if `condition` holds.
+    pub fn statement_if(&self, condition: &str) -> String {
+        self.write("", &format!("{condition} AND "))
+    }
+
+    fn write(&self, modifier: &str, first_condition: &str) -> String {
+        debug_assert!(!self.is_search());
+        let (layout, Shape { guarded, written, optional, deleted_copies }) = (&*self.layout, &self.shape);
+        let (expected, wanted) = (self.rows(RowState::Expected), self.rows(RowState::Wanted));
+        let Some(first) = expected.first() else {
+            let mut sql = statement::insert_head(&format!("INSERT{modifier}"), layout, written);
+            for (row, change) in wanted.iter().zip(&self.changes) {
+                for _ in 0..change.copies {
+                    statement::push_row(&mut sql, layout, written, row);
+                    sql.push(',');
+                }
+            }
+            sql.pop();
+            return sql;
+        };
+        let values = RowValues::new(layout, &expected);
+        let mut condition = first_condition.to_owned() + &values.condition(guarded, &expected);
+        if *deleted_copies > 0 {
+            condition += &json::order_by_types(layout, first);
+        }
+        if expected.len() == 1 {
+            condition += &format!(" LIMIT {}", self.row_count());
+        }
+        let table = statement::quoted_table(layout);
+        if wanted.is_empty() {
+            return format!("DELETE FROM {table} WHERE {condition}");
+        }
+        let assignment = |&offset: &usize| {
+            let name = quoted_column(layout, offset);
+            if written.contains(&offset) {
+                Some(format!("{name} = {}", values.column(offset, &wanted)))
+            } else if optional.contains(&offset) {
+                let (is_expected, value) =
+                    (values.is_equal(offset, &expected), values.column(offset, &wanted));
+                Some(format!("{name} = IF({is_expected}, {value}, CAST({name} AS CHAR))"))
+            } else {
+                // The server sets such a column to now, unless the UPDATE assigns it.
+                layout.column(offset)?.updates_itself().then(|| format!("{name} = {name}"))
+            }
+        };
+        let assignments: Vec<String> = layout.written_columns.iter().filter_map(assignment).collect();
+        format!("UPDATE{modifier} {table} SET {} WHERE {condition}", assignments.join(","))
+    }
+
+    /// Writes a query for one number. Its bit n is set if the row of change n is **not** in `state`. `None`: the table has
+    /// no key.
+    pub fn state_query(&self, state: RowState) -> Option<String> {
+        let (layout, key) = (&*self.layout, self.layout.key_offsets.as_ref()?);
+        let (other_state, mut columns) = match state {
+            RowState::Expected => (RowState::Wanted, [&self.shape.guarded[..], key].concat()),
+            RowState::Wanted => (RowState::Expected, [&self.shape.written[..], key].concat()),
+        };
+        columns.sort_unstable();
+        columns.dedup();
+        let (rows, inversion) = match self.rows(state) {
+            rows if rows.is_empty() => (self.rows(other_state), String::new()),
+            rows => (rows, format!("{} - ", (1_u64 << self.changes.len()) - 1)),
+        };
+        let values = RowValues::new(layout, &rows);
+        let bit = values.choose((0..rows.len()).map(|index| (1_u64 << index).to_string()));
+        let (table, condition) = (statement::quoted_table(layout), values.condition(&columns, &rows));
+        Some(format!("SELECT {inversion}BIT_OR({bit}) AS bits FROM {table} WHERE ({condition})"))
+    }
+}

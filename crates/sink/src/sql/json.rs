@@ -1,0 +1,138 @@
+//! Writes and finds JSON values, with the types inside them.
+//!
+//! The text of JSON has only strings and numbers. So a date, for example, is put into its place with `JSON_REPLACE`.
+//! MariaDB has no JSON type, and gets only the text. A script hides the rest from it in `/*!50700 … */`.
+
+use std::fmt::Write as _;
+
+use binlog_catalog::codec::{JsonScalar, ScalarType};
+use binlog_catalog::{JsonBinary, Row, Value, tp};
+use binlog_database::names::backtick;
+use binlog_database::{DbKind, literal};
+
+use super::layout::Layout;
+
+/// [`same_types`] looks at this many values of a row.
+const MAX_COMPARED_TYPES: usize = 16;
+
+fn has_types(layout: &Layout) -> bool {
+    layout.is_portable || layout.kind.has_json_type()
+}
+
+/// Returns `sql` in a form that only servers with a JSON type run. It must not contain a user's text.
+fn if_has_types(layout: &Layout, sql: &str) -> String {
+    match layout.is_portable {
+        true => format!("/*!50700 {sql} */"),
+        false if has_types(layout) => sql.to_owned(),
+        false => String::new(),
+    }
+}
+
+/// Makes JSON of an expression that gives its text.
+pub(crate) fn parsed(layout: &Layout, text: &str) -> String {
+    format!("{}{text}{}", if_has_types(layout, "CAST("), if_has_types(layout, " AS JSON)"))
+}
+
+fn text_literal(layout: &Layout, json: &JsonBinary) -> String {
+    let text = if layout.kind.has_json_type() { json.typed_text() } else { json.text() };
+    literal::text(&text.unwrap_or_else(|error| error.to_string()))
+}
+
+/// The values to which the server would give another type if it got only the text.
+fn hidden_types(layout: &Layout, json: &JsonBinary) -> Vec<JsonScalar> {
+    if !has_types(layout) {
+        return Vec::new();
+    }
+    json.scalars(|ty| ty != ScalarType::Integer && (ty != ScalarType::WholeDouble || layout.is_portable))
+}
+
+/// Whether the text is enough for this server.
+pub(crate) fn is_plain(layout: &Layout, json: &JsonBinary) -> bool {
+    hidden_types(layout, json).is_empty()
+}
+
+/// A path has the user's keys, which could end a comment.
+fn path_literal(scalar: &JsonScalar) -> String {
+    format!("CONVERT({} USING utf8mb4)", literal::hex(scalar.path.as_bytes()))
+}
+
+/// `None`: SQL cannot make such a value in this server, so it stays a string.
+fn scalar_literal(layout: &Layout, scalar: &JsonScalar) -> Option<String> {
+    let text = &scalar.text;
+    let bytes = || {
+        let mut digits = String::new();
+        literal::push_hex_digits(&mut digits, &scalar.bytes);
+        format!("X'{digits}'")
+    };
+    Some(match (scalar.ty, layout.kind) {
+        (ScalarType::Unsigned, _) => format!("CAST({text} AS UNSIGNED)"),
+        (ScalarType::WholeDouble, _) if !text.contains('e') => format!("{text}e0"),
+        (ScalarType::Date, _) => format!("CAST('{text}' AS DATE)"),
+        (ScalarType::DateTime, _) => format!("CAST('{text}' AS DATETIME(6))"),
+        (ScalarType::Time, _) => format!("CAST('{text}' AS TIME(6))"),
+        // The number of the type is a part of the value's text, and each server gives a literal its own one.
+        (ScalarType::Opaque(tp::VAR_STRING), DbKind::TiDb)
+        | (ScalarType::Opaque(tp::VARCHAR), DbKind::MySql) => bytes(),
+        (ScalarType::Opaque(_), _) if layout.is_portable => {
+            let opaque = format!("JSON_EXTRACT(JSON_ARRAY({}), '$[0]')", bytes());
+            format!("IF(JSON_UNQUOTE({opaque}) = '{text}', {opaque}, CAST('\"{text}\"' AS JSON))")
+        }
+        _ => return None,
+    })
+}
+
+/// Writes the value for an INSERT or an UPDATE.
+pub(crate) fn value(layout: &Layout, json: &JsonBinary) -> String {
+    let (text, mut replacements) = (text_literal(layout, json), String::new());
+    for scalar in hidden_types(layout, json) {
+        if let Some(value) = scalar_literal(layout, &scalar) {
+            let _ = write!(replacements, ",{},{value}", path_literal(&scalar));
+        }
+    }
+    if replacements.is_empty() {
+        return text;
+    }
+    format!("{}{text}{}", if_has_types(layout, "JSON_REPLACE("), if_has_types(layout, &(replacements + ")")))
+}
+
+/// Writes the condition that the column `name` has this value. A row that came from a dump has lost the types inside its
+/// JSON, and matches, too.
+pub(crate) fn condition(layout: &Layout, name: &str, json: &JsonBinary) -> String {
+    let is_equal = format!("{name} <=> {}", parsed(layout, &value(layout, json)));
+    if is_plain(layout, json) {
+        return is_equal;
+    }
+    let found = parsed(
+        layout,
+        &format!("{}{name}{}", if_has_types(layout, "CAST("), if_has_types(layout, " AS CHAR)")),
+    );
+    format!("({is_equal} OR {found} <=> {})", parsed(layout, &text_literal(layout, json)))
+}
+
+/// Writes the condition that the JSON in a row has the same types as in `row`. Servers take `1` and `1.0` as equal, so
+/// [`condition`] alone can find another row of a keyless table. `None`: there is nothing to tell apart.
+pub(crate) fn same_types(layout: &Layout, row: &Row) -> Option<String> {
+    let mut conditions = Vec::new();
+    for &offset in layout.written_columns.iter().filter(|_| has_types(layout)) {
+        let (Some(Some(Value::Json(json))), Some(column)) = (row.get(offset), layout.column(offset)) else {
+            continue;
+        };
+        let mut scalars = json.scalars(|_| true);
+        scalars.sort_by_key(|scalar| scalar.ty == ScalarType::Integer);
+        for scalar in scalars.iter().take(MAX_COMPARED_TYPES - conditions.len()) {
+            let test = match scalar.ty {
+                ScalarType::Integer | ScalarType::Unsigned => "<> 'DOUBLE'",
+                ScalarType::WholeDouble => "= 'DOUBLE'",
+                _ => "<> 'STRING'",
+            };
+            let (name, path) = (backtick(&column.name), path_literal(scalar));
+            conditions.push(format!("JSON_TYPE(JSON_EXTRACT({name}, {path})) {test}"));
+        }
+    }
+    (!conditions.is_empty()).then(|| conditions.join(" AND "))
+}
+
+/// Writes an ORDER BY that puts the rows with the [`same_types`] first, or nothing.
+pub(crate) fn order_by_types(layout: &Layout, row: &Row) -> String {
+    same_types(layout, row).map(|condition| format!(" ORDER BY ({condition}) DESC")).unwrap_or_default()
+}

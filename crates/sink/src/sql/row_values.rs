@@ -1,0 +1,138 @@
+//! Writes expressions that have another value for each of several rows: `CASE id WHEN 1 THEN 10 WHEN 2 THEN 20 END`.
+
+use binlog_catalog::{Column, Row, Value, tp};
+use binlog_database::literal;
+
+use super::json;
+use super::layout::Layout;
+use super::pattern::{any_condition, key_of};
+use crate::dml::key_list::{KeyList, is_storable};
+use crate::dml::statement::{self, quoted_column};
+
+/// Some rows of a table with a key.
+pub(super) struct RowValues<'a> {
+    layout: &'a Layout,
+    /// How each expression begins.
+    case: String,
+    /// For each row, ` WHEN … THEN `.
+    branches: Vec<String>,
+}
+
+impl<'a> RowValues<'a> {
+    pub(super) fn new(layout: &'a Layout, rows: &[&Row]) -> Self {
+        let number_key = match key_of(layout) {
+            [key] if layout.column(*key).is_some_and(|column| column.ty.is_integer()) => Some(*key),
+            _ => None,
+        };
+        let branch = |row: &&Row| {
+            let mut sql = String::from(" WHEN ");
+            match number_key {
+                Some(key) => statement::push_value(&mut sql, layout, key, row),
+                None => sql.push_str(&statement::key_condition(layout, row)),
+            }
+            sql + " THEN "
+        };
+        let case = number_key.map_or("CASE".to_owned(), |key| format!("CASE {}", quoted_column(layout, key)));
+        RowValues { layout, case, branches: rows.iter().map(branch).collect() }
+    }
+
+    /// Writes the expression that is the n-th of `values` in the n-th row.
+    pub(super) fn choose(&self, values: impl IntoIterator<Item = String>) -> String {
+        let mut values: Vec<String> = values.into_iter().collect();
+        if values.windows(2).all(|pair| pair[0] == pair[1]) {
+            return values.pop().unwrap_or_default();
+        }
+        let mut sql = self.case.clone();
+        for (branch, value) in self.branches.iter().zip(&values) {
+            sql.push_str(branch);
+            sql.push_str(value);
+        }
+        sql + " END"
+    }
+
+    /// Writes the value of each row in a column. With several rows, each value must [`fit_case`].
+    pub(super) fn column(&self, offset: usize, rows: &[&Row]) -> String {
+        self.choose(rows.iter().map(|row| {
+            let mut sql = String::new();
+            match (row.get(offset), self.layout.column(offset)) {
+                (Some(Some(value @ (Value::Time { .. } | Value::Duration { .. }))), Some(column)) => {
+                    literal::push_text(&mut sql, &time_text(value, column));
+                }
+                _ => statement::push_value(&mut sql, self.layout, offset, row),
+            }
+            sql
+        }))
+    }
+
+    /// Writes the condition that finds each row by its key, if it has its values in `columns`, byte for byte.
+    pub(super) fn condition(&self, columns: &[usize], rows: &[&Row]) -> String {
+        let (layout, key) = (self.layout, key_of(self.layout));
+        let of_row = |row: &&Row| {
+            let values = row.iter().enumerate();
+            let row = values
+                .map(|(offset, value)| value.as_ref().filter(|_| columns.contains(&offset)).cloned())
+                .collect();
+            Some(statement::equal_row_condition(layout, &row))
+                .filter(|sql| !sql.is_empty())
+                .unwrap_or("FALSE".to_owned())
+        };
+        if let [row] = rows {
+            return of_row(row);
+        }
+        let all_fit = rows.iter().all(|row| columns.iter().all(|offset| fit_case(layout, *offset, row)));
+        let Some(mut sql) = KeyList::of(layout, key, rows.iter().copied()).filter(|_| all_fit) else {
+            return any_condition(
+                layout,
+                key,
+                rows.iter().copied(),
+                &rows.iter().map(of_row).collect::<Vec<_>>(),
+            );
+        };
+        for &offset in columns {
+            // The list of keys compares texts only by their collation.
+            if layout.column(offset).is_some_and(|column| column.ty.is_text() || !key.contains(&offset)) {
+                sql.push_str(" AND ");
+                sql.push_str(&self.is_equal(offset, rows));
+            }
+        }
+        sql
+    }
+
+    /// Writes the condition that a column has the value of its row. A server converts a literal to the type of the column,
+    /// but not the result of a CASE.
+    pub(super) fn is_equal(&self, offset: usize, rows: &[&Row]) -> String {
+        let (name, values) = (quoted_column(self.layout, offset), self.column(offset, rows));
+        let Some(column) = self.layout.column(offset) else { return "FALSE".to_owned() };
+        match column.ty.tp {
+            _ if column.ty.is_text() => {
+                format!("CAST(CONVERT({name} USING utf8mb4) AS BINARY) <=> CAST({values} AS BINARY)")
+            }
+            tp::JSON => format!("{name} <=> {}", json::parsed(self.layout, &values)),
+            tp::ENUM | tp::SET | tp::BIT | tp::YEAR => format!("CAST({name} AS UNSIGNED) <=> {values}"),
+            tp::DATE | tp::DATETIME | tp::TIMESTAMP | tp::DURATION => {
+                format!("CAST({name} AS CHAR) <=> {values}")
+            }
+            _ => format!("{name} <=> {values}"),
+        }
+    }
+}
+
+/// Whether a value comes out of a CASE as it went in, whatever the values of the other rows are.
+pub(super) fn fit_case(layout: &Layout, offset: usize, row: &Row) -> bool {
+    let (Some(Some(value)), Some(column)) = (row.get(offset), layout.column(offset)) else { return false };
+    match value {
+        Value::UInt(number) | Value::Set(number) | Value::Bit(number) => i64::try_from(*number).is_ok(),
+        Value::Text(bytes) => column.ty.is_text() && is_storable(layout, offset, bytes),
+        Value::Json(value) => json::is_plain(layout, value),
+        _ => true,
+    }
+}
+
+/// Returns a time as the server prints it in this column, which may have got more digits since the value was written.
+pub(super) fn time_text(value: &Value, column: &Column) -> String {
+    let mut value = value.clone();
+    if let Value::Time { fsp, .. } | Value::Duration { fsp, .. } = &mut value {
+        *fsp = column.ty.fsp();
+    }
+    String::from_utf8_lossy(&value.to_text(column).unwrap_or_default()).into_owned()
+}
