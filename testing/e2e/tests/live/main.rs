@@ -15,6 +15,7 @@ mod replicate;
 mod scenario;
 mod site;
 mod under_writes;
+mod undo;
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -69,6 +70,9 @@ fn main() -> anyhow::Result<ExitCode> {
             live.trial(mode, "ddl_under_writes", Needs::default(), under_writes::ddl),
             live.trial(mode, "reorganize_ddl_under_writes", Needs::default(), under_writes::reorganize),
             live.trial(mode, "mixed_alters_under_writes", Needs::default(), under_writes::mixed_alters),
+            live.trial(mode, "undo_under_writes", Needs::default(), undo::under_writes),
+            live.trial(mode, "undo_of_every_type", Needs::default(), undo::every_type),
+            live.trial(mode, "undo_scans_no_table", Needs::default(), undo::scans_no_table),
             live.trial(mode, "bank_under_kill_9", Needs::default(), bank::survives_kills),
         ]);
     }

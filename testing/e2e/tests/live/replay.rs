@@ -29,8 +29,13 @@ pub(crate) fn replay(mode: Mode, scenario: &Scenario) -> anyhow::Result<()> {
     system.wait_for_checkpoint(&mysql, points[END].tso.raw(), PATIENCE)?;
     system.kill_drainer();
     expect_contents(&mysql, &fixtures::contents(&recording, END)?).context("the replica")?;
-    // A recording ends before the undo, to which the checks of a mistake belong.
-    if !points.contains_key(BEFORE_MISTAKE) {
+    if points.contains_key(BEFORE_MISTAKE) {
+        // A recording ends before the undo, so the replica takes the place of the source.
+        scenario.undo(&mysql, |name| points[name].tso, |flags| system.reparo(Some("undo"), flags))?;
+        if !scenario.has_checks() {
+            expect_contents(&mysql, &fixtures::contents(&recording, BEFORE_MISTAKE)?).context("the undo")?;
+        }
+    } else {
         scenario.run_checks(&mysql)?;
     }
     for (name, point) in &points {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::Context as _;
 use binlog_types::Ts;
 
-use crate::scenario::{AFTER_MISTAKE, BEFORE_MISTAKE, END, Scenario};
+use crate::scenario::{BEFORE_MISTAKE, END, Scenario};
 use crate::site::{Site, Target, drop_databases, expect_contents};
 
 pub(crate) fn check(site: &mut Site, scenario: &Scenario) -> anyhow::Result<()> {
@@ -38,13 +38,10 @@ pub(crate) fn check(site: &mut Site, scenario: &Scenario) -> anyhow::Result<()> 
 
 /// Takes the mistake back in the source, with reparo's script and the stock client.
 fn undo(site: &Site, scenario: &Scenario, points: &BTreeMap<String, Ts>) -> anyhow::Result<()> {
-    let range =
-        [format!("-after-tso={}", points[BEFORE_MISTAKE]), format!("-stop={}", points[AFTER_MISTAKE])];
-    let script = site.reparo("undo", &[&range[..], &scenario.undo_flags].concat())?;
     let source = site.source.client();
-    source.run_script(&script).with_context(|| script.clone())?;
+    scenario.undo(&source, |name| points[name], |flags| site.reparo_output("undo", flags))?;
     if scenario.has_checks() {
-        scenario.run_checks(&source)
+        Ok(())
     } else {
         expect_contents(&source, &site.truth(points[BEFORE_MISTAKE])?)
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::process::Output;
 
 use anyhow::{Context as _, bail, ensure};
 use binlog_testkit::fixtures::testdata_dir;
@@ -30,7 +31,9 @@ pub(crate) struct Scenario {
     /// The oldest TiDB that can run it.
     pub(crate) needs: TidbVersion,
     pub(crate) targets: Vec<Target>,
-    pub(crate) undo_flags: Vec<String>,
+    undo_flags: Vec<String>,
+    /// How many rows the undo must leave.
+    undo_leaves: u64,
     /// Queries that must give 1.
     checks: Vec<String>,
     steps: Vec<Step>,
@@ -61,6 +64,7 @@ impl Scenario {
             needs: TidbVersion::default(),
             targets: Target::ALL.into(),
             undo_flags: Vec::new(),
+            undo_leaves: 0,
             checks: Vec::new(),
             steps: Vec::new(),
         };
@@ -88,6 +92,7 @@ impl Scenario {
                 ensure!(!self.targets.is_empty(), "`-- into:` takes mysql or tidb");
             }
             ("undo-flags", flags) => self.undo_flags = flags.split_whitespace().map(str::to_owned).collect(),
+            ("undo-leaves", rows) => self.undo_leaves = rows.parse()?,
             ("check", sql) => self.checks.push(sql.to_owned()),
             ("fails", sql) => self.steps.push(statement(sql, true)),
             ("point", name) => self.add_point(name)?,
@@ -128,6 +133,22 @@ impl Scenario {
             session.close().await?;
             Ok(points)
         })
+    }
+
+    /// Lets `reparo` write the script that takes the mistake back, and runs it with the stock client.
+    pub(crate) fn undo(
+        &self,
+        client: &SqlClient,
+        point: impl Fn(&str) -> Ts,
+        reparo: impl FnOnce(&[String]) -> anyhow::Result<Output>,
+    ) -> anyhow::Result<()> {
+        let range =
+            [format!("-after-tso={}", point(BEFORE_MISTAKE)), format!("-stop={}", point(AFTER_MISTAKE))];
+        let output = reparo(&[&range[..], &self.undo_flags].concat())?;
+        let (script, report) = (String::from_utf8(output.stdout)?, String::from_utf8(output.stderr)?);
+        let has_outcome = report.ends_with(&format!(" back, {} are left\n", self.undo_leaves));
+        ensure!(has_outcome && output.status.success() == (self.undo_leaves == 0), "{report}");
+        client.run_script(&script).and_then(|()| self.run_checks(client)).context(script)
     }
 
     pub(crate) fn has_checks(&self) -> bool {

@@ -1,7 +1,7 @@
 //! A real source cluster with two pumps, and two destinations: a MySQL and a second cluster.
 
 use std::fmt;
-use std::process::Command;
+use std::process::{Command, Output};
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
@@ -155,6 +155,15 @@ impl Site {
     pub(crate) fn reparo(&self, command: &str, flags: &[impl AsRef<str>]) -> anyhow::Result<String> {
         let from = format!("-from=pd://{}", self.source.pd_address());
         reparo(&[command, &from].into_iter().chain(flags.iter().map(AsRef::as_ref)).collect::<Vec<_>>())
+    }
+
+    /// Like [`Site::reparo`], for a command that may fail.
+    pub(crate) fn reparo_output(&self, command: &str, flags: &[impl AsRef<str>]) -> anyhow::Result<Output> {
+        let from = format!("-from=pd://{}", self.source.pd_address());
+        Ok(Command::new(program("reparo"))
+            .args([command, &from])
+            .args(flags.iter().map(AsRef::as_ref))
+            .output()?)
     }
 
     /// Stops the drainers, and drops everything that a test has created.

@@ -1,0 +1,225 @@
+//! Takes mistakes back in a real TiDB: as a script, in one transaction, and in parts.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use anyhow::{Context as _, ensure};
+use binlog_testkit::SqlClient;
+
+use crate::site::{Site, Target, expect_contents};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Way {
+    Script,
+    OneTransaction,
+    Parts,
+}
+
+const WAYS: [Way; 3] = [Way::Script, Way::OneTransaction, Way::Parts];
+
+/// Runs `statements` in one transaction. Returns the flags that select it.
+fn mistake(site: &Site, statements: &str) -> anyhow::Result<Vec<String>> {
+    let start_ts =
+        site.source.client().sql(&format!("BEGIN; {statements}; SELECT @@tidb_current_ts; COMMIT"))?;
+    let (start_ts, stop) = (start_ts.trim(), site.source.now()?);
+    Ok(vec![format!("-txn={start_ts}"), format!("-start={start_ts}"), format!("-stop={stop}")])
+}
+
+/// Returns the last line of the report.
+fn undo(
+    site: &Site,
+    client: SqlClient,
+    way: Way,
+    mistake: &[String],
+    flags: &[&str],
+) -> anyhow::Result<String> {
+    let into = format!("-into={}", client.url());
+    let way_flags = [into.as_str(), "-batch=150"].into_iter().take(way as usize);
+    let flags: Vec<&str> =
+        mistake.iter().map(String::as_str).chain(way_flags).chain(flags.iter().copied()).collect();
+    let output = site.reparo_output("undo", &flags)?;
+    let report = String::from_utf8(output.stderr)?;
+    ensure!(report.ends_with(" are left\n"), "{flags:?}: {report}");
+    client.run_script(&String::from_utf8(output.stdout)?).with_context(|| format!("{flags:?}"))?;
+    Ok(report.lines().last().unwrap_or_default().to_owned())
+}
+
+/// Creates the database `shop`, and in it the table `n` with the ids from 1 to `count`.
+fn numbers(client: SqlClient, count: u32) -> anyhow::Result<()> {
+    let rows: Vec<String> = (1..=count).map(|id| format!("({id})")).collect();
+    client
+        .sql(&format!(
+            "CREATE DATABASE shop; CREATE TABLE shop.n (id INT PRIMARY KEY); INSERT INTO shop.n VALUES {}",
+            rows.join(",")
+        ))
+        .map(drop)
+}
+
+/// Orders change the stock without a pause. All prices must come back at the first attempt, and no order may be lost.
+pub(crate) fn under_writes(site: &mut Site) -> anyhow::Result<()> {
+    let client = site.source.client();
+    numbers(client, 500)?;
+    client.sql(
+        "CREATE TABLE shop.products (id INT PRIMARY KEY, price INT, sold INT, at TIMESTAMP(6) DEFAULT NOW(6) ON UPDATE NOW(6)); \
+         INSERT INTO shop.products (id, price, sold) SELECT id, id, 0 FROM shop.n",
+    )?;
+    let has_ended = AtomicBool::new(false);
+    let sell = || {
+        let mut sold = 0;
+        while !has_ended.load(Ordering::Relaxed) {
+            let orders = (sold..sold + 5).map(|order| {
+                format!("UPDATE shop.products SET sold = sold + 1 WHERE id = {};", order * 7 % 250 + 1)
+            });
+            client.sql(&orders.collect::<String>())?;
+            sold += 5;
+        }
+        anyhow::Ok(sold)
+    };
+    let wrong_prices = || client.sql("SELECT COUNT(*) FROM shop.products WHERE price <> id");
+    let undo_in = |way: Way| {
+        let prices = mistake(site, "UPDATE shop.products SET price = 0")?;
+        let outcome = undo(site, client, way, &prices, &["-by-column"])?;
+        ensure!(outcome.starts_with("500 rows") && wrong_prices()? == "0\n", "{way:?}: {outcome}");
+
+        // An undo of whole rows leaves those that were sold. The same undo by column then does the rest.
+        let prices = mistake(site, "UPDATE shop.products SET price = 0")?;
+        undo(site, client, way, &prices, &["-leave-conflicts"])?;
+        let left: u32 = wrong_prices()?.trim().parse()?;
+        ensure!((1..=250).contains(&left), "{way:?} has left {left} rows");
+        let outcome = undo(site, client, way, &prices, &["-leave-conflicts", "-by-column"])?;
+        ensure!(
+            way == Way::Script || outcome == format!("{left} rows came back, 0 are left"),
+            "{way:?}: {outcome}"
+        );
+        ensure!(wrong_prices()? == "0\n", "{way:?}: {outcome}");
+        Ok(())
+    };
+    let (undone, sold) = std::thread::scope(|threads| {
+        let seller = threads.spawn(sell);
+        let undone = WAYS.into_iter().try_for_each(undo_in);
+        has_ended.store(true, Ordering::Relaxed);
+        (undone, seller.join())
+    });
+    undone?;
+    let (sold, found) =
+        (sold.ok().context("the seller panicked")??, client.sql("SELECT SUM(sold) FROM shop.products")?);
+    ensure!(found.trim() == sold.to_string(), "{found} of {sold} orders are left");
+    Ok(())
+}
+
+/// The type of a column, and values of it.
+const TYPES: [(&str, [&str; 3]); 20] = [
+    ("BIGINT", ["-9223372036854775808", "9223372036854775807", "0"]),
+    ("BIGINT UNSIGNED", ["18446744073709551615", "9223372036854775807", "1"]),
+    ("DECIMAL(65,30)", ["-0.000000000000000000000000000001", "99999999999999999999999999999999999.5", "0"]),
+    ("FLOAT", ["0.1", "-1.5", "1e-3"]),
+    ("DOUBLE", ["0.1", "-1.7976931348623157e308", "3"]),
+    ("BIT(64)", ["0xFFFFFFFFFFFFFFFF", "0x31", "0"]),
+    ("YEAR", ["0", "1901", "2155"]),
+    ("DATE", ["'0000-00-00'", "'1000-01-01'", "'9999-12-31'"]),
+    ("DATETIME(3)", ["'0000-00-00'", "'2026-01-02 03:04:05.678'", "'2026-01-02'"]),
+    ("TIMESTAMP(6) NULL", ["'0000-00-00'", "'2038-01-19 03:14:07.999999'", "'2026-01-02'"]),
+    ("TIME(2)", ["'-838:59:59'", "'-00:00:00.01'", "'1:02:03'"]),
+    ("ENUM('2','1','x')", ["'1'", "'2'", "'x'"]),
+    ("SET('4','1','x')", ["'1'", "''", "'4,x'"]),
+    ("VARCHAR(9) COLLATE utf8mb4_general_ci", ["'a'", "'A '", "'*/;\\'\\\\😀'"]),
+    ("CHAR(9) CHARACTER SET gbk", ["'中文'", "''", "'N'"]),
+    ("TEXT CHARACTER SET latin1", ["'é'", "''", "'a\\nb'"]),
+    ("BINARY(3)", ["0xFF", "''", "'12'"]),
+    ("BLOB", ["0x00FF", "''", "0x31"]),
+    ("JSON", ["'null'", "'{\"a\": [1, 1.5]}'", "'\"x\"'"]),
+    (
+        "JSON",
+        [
+            "JSON_OBJECT('*/\"', CAST('2026-01-02' AS DATE))",
+            "JSON_ARRAY(0xFF, CAST('1:02' AS TIME))",
+            "'[1]'",
+        ],
+    ),
+];
+
+/// Statements for many rows must write and find each type exactly, with a key and without one.
+pub(crate) fn every_type(site: &mut Site) -> anyhow::Result<()> {
+    let (source, mysql) = (site.source.client(), site.client(Target::Mysql));
+    site.start_drainers(&[Target::Mysql], site.source.now()?)?;
+    source.sql("CREATE DATABASE shop")?;
+    let mut statements = Vec::new();
+    for (number, (ty, values)) in TYPES.iter().enumerate() {
+        let value = |id: usize| *values.get(id % 4).unwrap_or(&"NULL");
+        let rows = (0..8).map(|id| format!("({id}, {})", value(id))).collect::<Vec<_>>().join(",");
+        for (table, key) in
+            [(format!("shop.keyed{number}"), "PRIMARY KEY"), (format!("shop.keyless{number}"), "")]
+        {
+            source.sql(&format!(
+                "CREATE TABLE {table} (id INT {key}, v {ty}); INSERT INTO {table} VALUES {rows}"
+            ))?;
+            statements.push(format!("UPDATE {table} SET id = id + 8 WHERE id >= 4"));
+            statements
+                .extend((0..4).map(|id| format!("UPDATE {table} SET v = {} WHERE id = {id}", value(id + 1))));
+        }
+    }
+    let before = source.dump(&["shop"])?;
+    for (way, flags) in
+        WAYS.into_iter().flat_map(|way| [(way, &[][..]), (way, &["-leave-conflicts", "-by-column"])])
+    {
+        let changes = mistake(site, &statements.join(";"))?;
+        let outcome = undo(site, source, way, &changes, flags)?;
+        expect_contents(&source, &before).with_context(|| format!("{way:?} {flags:?}: {outcome}"))?;
+    }
+    let types = "SELECT GROUP_CONCAT(JSON_TYPE(JSON_EXTRACT(v, ELT(id % 4 + 1, '$.\"*/\\\\\"\"', '$[1]'))) ORDER BY id) FROM shop.keyed19";
+    let changes = mistake(site, &statements.join(";"))?;
+    site.expect_replicas()?;
+    site.drainers.clear();
+    for client in [mysql, source] {
+        let stop = changes[2].replace("-stop", "-seen-tso");
+        undo(site, client, Way::Parts, &changes, &[&stop])?;
+        expect_contents(&client, &before)?;
+        ensure!(client.sql(types)? == "DATE,TIME,DATE,TIME\n", "{}", client.sql(types)?);
+    }
+    Ok(())
+}
+
+/// TiDB keeps the output of EXPLAIN for each statement that it has run.
+pub(crate) fn scans_no_table(site: &mut Site) -> anyhow::Result<()> {
+    let client = site.source.client();
+    numbers(client, 20_000)?;
+    let keys = [
+        ("by_number", ", PRIMARY KEY (id), UNIQUE (code)"),
+        ("by_text", ", PRIMARY KEY (code)"),
+        ("by_pair", ", PRIMARY KEY (id, code)"),
+        ("by_unique", ", UNIQUE (code)"),
+        ("keyless", ""),
+    ];
+    for (name, key) in keys {
+        client.sql(&format!(
+            "CREATE TABLE shop.{name} (id INT, code VARCHAR(20) NOT NULL, v INT{key}); \
+             INSERT INTO shop.{name} SELECT id, CONCAT('c', id), id FROM shop.n; ANALYZE TABLE shop.{name}"
+        ))?;
+    }
+    let scans = |tables: &str| {
+        client.sql(&format!(
+            "SELECT exec_count, LEFT(query_sample_text, 200) FROM information_schema.statements_summary_history \
+             WHERE table_names LIKE '%shop.{tables}%' AND plan LIKE '%FullScan%'"
+        ))
+    };
+    let before = client.dump(&["shop"])?;
+    // 311 rows are five full statements, and one for a single row.
+    let statements = keys.map(|(name, _)| {
+        format!("UPDATE shop.{name} SET v = 0 WHERE id <= 311; UPDATE shop.{name} SET id = -id, code = id WHERE id > 20000 - 311")
+    });
+    for way in WAYS {
+        let changes = mistake(site, &statements.join(";"))?;
+        client.sql("SET GLOBAL tidb_enable_stmt_summary = 0; SET GLOBAL tidb_enable_stmt_summary = 1")?;
+        site.reparo(
+            "check",
+            &[&changes[1], &changes[2], "-table=shop.by_*", &format!("-into={}", client.url())],
+        )?;
+        undo(site, client, way, &changes, &[])?;
+        let (keyed, keyless) = (scans("by_")?, scans("keyless")?);
+        ensure!(keyed.is_empty(), "{way:?} scans a table with a key:\n{keyed}");
+        let count: u32 =
+            keyless.lines().filter_map(|line| line.split('\t').next()?.parse::<u32>().ok()).sum();
+        ensure!((1..=2).contains(&count), "{way:?} scans the keyless table {count} times:\n{keyless}");
+        expect_contents(&client, &before)?;
+    }
+    Ok(())
+}
