@@ -36,6 +36,10 @@ pub(super) fn restore_net_inserts(session: &mut Session) -> anyhow::Result<Repor
     drain::compare_with_replay("restore-net-inserts", work, &Destination::mariadb()?)
 }
 
+pub(super) fn undo(session: &mut Session) -> anyhow::Result<Report> {
+    drain::undo_beside_writer(Work::wrong_prices(&session.options)?, &Destination::mariadb()?)
+}
+
 type Measure = fn(Work, usize, &Destination) -> anyhow::Result<drain::Outcome>;
 
 fn run(

@@ -97,6 +97,8 @@ const BENCHMARKS: &[Benchmark] = &[
         about: "reparo restores --num updates of a hundredth as many rows, by net changes and by -replay; compares the results" },
     Benchmark { name: "restore-net-inserts", run: drain::restore_net_inserts, baseline: None,
         about: "like restore-net, but the range inserts --num rows" },
+    Benchmark { name: "undo", run: drain::undo, baseline: None,
+        about: "reparo takes back an UPDATE of --num rows by column, beside a writer; then a raw loader writes the same rows" },
 ];
 
 /// The benchmarks with these names, in this order.

@@ -95,6 +95,11 @@ impl Work {
         Self::generate(options.seed, 0, options.num)
     }
 
+    /// The second phase inserts `options.num` rows into `sb.products`, and the third sets all their prices to 0.
+    pub(crate) fn wrong_prices(options: &Options) -> anyhow::Result<Self> {
+        Generator::new(options.seed)?.make_wrong_prices(options.num)
+    }
+
     /// The capture in `dir`. All timestamps are moved by the same amount, to [`AHEAD_MS`] from now.
     fn from_capture(dir: &Path) -> anyhow::Result<Self> {
         let name = dir.canonicalize().with_context(|| dir.display().to_string())?.display().to_string();
@@ -340,6 +345,42 @@ impl Generator {
             self.work.size.bulk_rows += mutations.len() as u64;
             self.work.size.bulk_bytes += self.transaction(vec![(table.id, mutations)]);
         }
+        self.work.ends.end = CommitTs::new(self.ts);
+        Ok(self.work)
+    }
+
+    fn make_wrong_prices(mut self, rows: u64) -> anyhow::Result<Work> {
+        self.id += 1;
+        let table = TableBuilder::new(TableId(self.id), "products", SchemaVersion(self.work.version.0 + 1));
+        let table = ["id", "price", "stock", "maker", "weight", "shelf"]
+            .iter()
+            .fold(table, |table, name| table.column(*name, ColumnType::bigint()));
+        let table = ["code", "title", "color", "note"]
+            .iter()
+            .fold(table, |table, name| table.column(*name, ColumnType::varchar(40)));
+        let table = table.primary_key(&["id"]).build();
+        self.ddl(3, "CREATE TABLE sb.products (…)", None, Some(&table))?;
+        self.work.ends.created = CommitTs::new(self.ts);
+        let mut updates = Vec::new();
+        for first in (1..=rows).step_by(BULK as usize) {
+            let mut inserts = Vec::new();
+            for id in first as i64..(first + BULK).min(rows + 1) as i64 {
+                let numbers = [id, id % 9973 + 1, 0, id % 101, id % 5000, id % 37].map(Value::Int);
+                let row: Row = numbers
+                    .into_iter()
+                    .chain([12, 30, 8, 30].map(|length| self.text(length)))
+                    .map(Some)
+                    .collect();
+                let mut free = row.clone();
+                free[1] = Some(Value::Int(0));
+                inserts.push(insert_row(&table, id, &row)?);
+                updates.push(update_row(&table, id, &row, &free)?);
+            }
+            self.transaction(vec![(table.id, inserts)]);
+        }
+        self.work.ends.small = CommitTs::new(self.ts);
+        self.work.size.bulk_rows = rows;
+        self.work.size.bulk_bytes = self.transaction(vec![(table.id, updates)]);
         self.work.ends.end = CommitTs::new(self.ts);
         Ok(self.work)
     }

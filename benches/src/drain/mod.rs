@@ -15,6 +15,7 @@ mod destination;
 mod net;
 mod raw;
 mod site;
+mod undo;
 
 use std::time::{Duration, Instant};
 
@@ -27,6 +28,7 @@ use crate::report::Report;
 pub(crate) use binlogs::Work;
 pub(crate) use destination::Destination;
 pub(crate) use net::compare_with_replay;
+pub(crate) use undo::undo_beside_writer;
 
 use binlogs::PhaseEnds;
 use site::{PHASE_LIMIT, Phase, Site};

@@ -36,10 +36,10 @@ pub(crate) fn compare_with_replay(
             for schema in ["sb", "tidb_binlog_reparo", "tidb_binlog_recycle_bin"] {
                 server.sql(&format!("DROP DATABASE IF EXISTS {schema}"))?;
             }
-            restore(&site, server, (CommitTs::ZERO, ends.small), &[]).await?;
+            reparo("restore", &site, server, (CommitTs::ZERO, ends.small), &[]).await?;
             let server_pid = destination.server_pid()?;
             let server_cpu = process::cpu_seconds(server_pid)?;
-            let usage = restore(&site, server, (ends.small, ends.end), method).await?;
+            let usage = reparo("restore", &site, server, (ends.small, ends.end), method).await?;
             let server_cpu = process::cpu_seconds(server_pid)? - server_cpu;
             anyhow::Ok((usage, server_cpu, server.sql("CHECKSUM TABLE sb.bulk EXTENDED")?))
         };
@@ -60,8 +60,9 @@ pub(crate) fn compare_with_replay(
     })
 }
 
-/// Runs `reparo restore` for `(after, through]`, and returns what it used.
-async fn restore(
+/// Runs a command of reparo for `(after, through]`, and returns what it used.
+pub(super) async fn reparo(
+    command: &str,
     site: &Site,
     server: &SqlServer,
     (after, through): (CommitTs, CommitTs),
@@ -69,7 +70,7 @@ async fn restore(
 ) -> anyhow::Result<Usage> {
     let program = std::env::current_exe()?.with_file_name("reparo");
     let child = Command::new(&program)
-        .args(["restore", "-L", "error", "-from"])
+        .args([command, "-L", "error", "-from"])
         .arg(site.cluster_dir())
         .args(["-after-tso", &after.to_string(), "-stop", &through.to_string()])
         .args(["-into", &format!("mysql://root@127.0.0.1:{}", server.port())])
@@ -91,7 +92,7 @@ async fn restore(
             let messages = String::from_utf8_lossy(&output.stderr);
             ensure!(
                 output.status.success(),
-                "reparo restore {flags:?} ended with {}: {messages}",
+                "reparo {command} {flags:?} ended with {}: {messages}",
                 output.status
             );
             return Ok(Usage { peak, ..usage });

@@ -83,10 +83,10 @@ fn a_pump_captures_a_large_transaction_with_little_memory() {
 }
 
 #[test]
-fn a_restore_by_net_changes_equals_a_replay() {
+fn restores_and_the_undo_give_the_right_rows() {
     let dir = tempfile::tempdir().unwrap();
     // The benchmarks fail if the results differ.
-    let reports = run(dir.path(), &["--benchmarks=restore-net,restore-net-inserts", "--num=3000"]);
+    let reports = run(dir.path(), &["--benchmarks=restore-net,restore-net-inserts,undo", "--num=3000"]);
     for report in &reports {
         assert!(figure(report, "operations") > 100.0, "{report}");
         assert!(figure(report, "peak_memory_mb") > 1.0, "{report}");

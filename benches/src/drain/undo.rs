@@ -1,0 +1,114 @@
+//! Measures the program reparo: it takes back `UPDATE products SET price = 0`, while a writer changes the stock of random
+//! rows. Then a raw loader writes the same rows beside the same writer, with one connection and transactions of the same size.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use anyhow::ensure;
+use binlog_testkit::SqlServer;
+use binlog_types::CommitTs;
+use rand::rngs::SmallRng;
+use rand::{Rng as _, SeedableRng as _};
+use sqlx::{AssertSqlSafe, Connection as _, MySqlConnection};
+
+use super::binlogs::Work;
+use super::destination::Destination;
+use super::net::reparo;
+use super::site::Site;
+use crate::latency::Latencies;
+use crate::report::Report;
+
+/// The rows of a transaction.
+const BATCH: usize = 1000;
+/// The writer waits this long after each update.
+const WRITER_PAUSE: Duration = Duration::from_millis(2);
+
+pub(crate) fn undo_beside_writer(work: Work, destination: &Destination) -> anyhow::Result<Report> {
+    let Destination::Server(server) = destination else { anyhow::bail!("this benchmark needs a server") };
+    tokio::runtime::Builder::new_multi_thread().enable_all().build()?.block_on(async {
+        let (site, size) = (Site::start().await?, work.size());
+        let (ends, phases) = site.split_phases(work).await?;
+        for phase in phases {
+            site.write_phase(phase).await?;
+        }
+        site.wait_for_watermark(ends.end).await?;
+        reparo("restore", &site, server, (CommitTs::ZERO, ends.small), &[]).await?;
+        let prices = || server.sql("SELECT SUM(CRC32(CONCAT(id, '/', price))) FROM sb.products");
+        let (right_prices, statements) = (prices()?, raw_statements(server)?);
+        let (mistake, rows) = ("UPDATE sb.products SET price = 0", size.bulk_rows);
+
+        server.sql(mistake)?;
+        let flags = ["-by-column", "-leave-conflicts", &format!("-batch={BATCH}")];
+        let (usage, beside_undo) =
+            beside_writer(server, rows, reparo("undo", &site, server, (ends.small, ends.end), &flags))
+                .await?;
+        ensure!(prices()? == right_prices, "the undo has not brought all prices back");
+        let stock = server.sql("SELECT SUM(stock) FROM sb.products")?;
+        ensure!(stock.trim() == beside_undo.updates.to_string(), "the undo has lost updates of the writer");
+
+        let wait = async {
+            tokio::time::sleep(usage.elapsed).await;
+            Ok(())
+        };
+        let ((), alone) = beside_writer(server, rows, wait).await?;
+
+        server.sql(mistake)?;
+        let (raw_time, beside_raw) = beside_writer(server, rows, load(server, statements)).await?;
+        ensure!(prices()? == right_prices, "the raw loader has written other prices");
+        Ok(Report::new("undo", rows, size.bulk_bytes, &usage)
+            .with("raw loader rows/s", rows as f64 / raw_time.as_secs_f64())
+            .with("speed/raw loader", raw_time.as_secs_f64() / usage.elapsed.as_secs_f64())
+            .with("writer p99 us alone", alone.p99 as f64)
+            .with("writer p99/alone", beside_undo.p99 as f64 / alone.p99 as f64)
+            .with("writer p99/alone beside raw loader", beside_raw.p99 as f64 / alone.p99 as f64)
+            .with_note("an op is a row; cpu and peak of reparo, which also reads the binlogs in this time"))
+    })
+}
+
+/// Statements that write all rows as they are now.
+fn raw_statements(server: &SqlServer) -> anyhow::Result<Vec<String>> {
+    let rows = server.sql(
+        "SELECT CONCAT_WS(',', id, price, stock, maker, weight, shelf, QUOTE(code), QUOTE(title), QUOTE(color), QUOTE(note)) \
+         FROM sb.products ORDER BY id",
+    )?;
+    let statement = |rows: &[&str]| format!("REPLACE INTO sb.products VALUES ({})", rows.join("),("));
+    Ok(rows.lines().collect::<Vec<_>>().chunks(BATCH).map(statement).collect())
+}
+
+async fn load(server: &SqlServer, statements: Vec<String>) -> anyhow::Result<Duration> {
+    let (mut connection, begun) = (MySqlConnection::connect(&server.url()).await?, Instant::now());
+    for sql in statements {
+        sqlx::raw_sql(AssertSqlSafe(sql)).execute(&mut connection).await?;
+    }
+    Ok(begun.elapsed())
+}
+
+struct Written {
+    updates: u64,
+    /// In microseconds.
+    p99: u64,
+}
+
+async fn beside_writer<T>(
+    server: &SqlServer,
+    rows: u64,
+    work: impl Future<Output = anyhow::Result<T>>,
+) -> anyhow::Result<(T, Written)> {
+    let (mut connection, latencies) = (MySqlConnection::connect(&server.url()).await?, Latencies::new());
+    let has_ended = AtomicBool::new(false);
+    let write = async {
+        let (mut recorder, mut rng, mut updates) = (latencies.recorder(), SmallRng::seed_from_u64(rows), 0);
+        while !has_ended.load(Ordering::Relaxed) {
+            let sql =
+                format!("UPDATE sb.products SET stock = stock + 1 WHERE id = {}", rng.random_range(1..=rows));
+            let begun = Instant::now();
+            updates += sqlx::raw_sql(AssertSqlSafe(sql)).execute(&mut connection).await?.rows_affected();
+            recorder.record_since(begun);
+            tokio::time::sleep(WRITER_PAUSE).await;
+        }
+        anyhow::Ok(updates)
+    };
+    let work = async { Box::pin(work).await.inspect(|_| has_ended.store(true, Ordering::Relaxed)) };
+    let (result, updates) = tokio::try_join!(work, write)?;
+    Ok((result, Written { updates, p99: latencies.summary().0.p99.max(1) }))
+}
