@@ -7,7 +7,7 @@ use std::path::PathBuf;
 #[expect(missing_docs, reason = "the message of a variant says what its fields are")]
 pub enum Error {
     /// The server of the snapshot cannot be read.
-    #[error("cannot read the snapshot")]
+    #[error("cannot read the snapshot: {0}")]
     Live(#[source] binlog_sink::Error),
     /// A backup cannot be read.
     #[error(transparent)]
@@ -61,7 +61,7 @@ pub enum Error {
     #[error("cannot create the copy: {why}; statement: {statement}")]
     CopyNotCreated { statement: String, why: String },
     /// The destination refuses rows of a copy.
-    #[error("cannot write the copy")]
+    #[error("cannot write the copy: {source}")]
     CopyFailed { source: binlog_sink::Error },
     /// A copy has another number of rows than it got.
     #[error("the copy of {table} has {found} rows, but should have {expected}")]
