@@ -206,7 +206,7 @@ fn the_report_names_what_depends_on_the_mistake() {
 fn version_2_of_the_digest_is_frozen() {
     for max_bytes in [usize::MAX, 1000] {
         let plan = Shop::without_prices(true).plan(BY_COLUMN, Vec::new(), max_bytes);
-        assert_eq!(plan.digest.unwrap(), "DIGEST");
+        assert_eq!(plan.digest.unwrap(), "2:3d36d1d847d77de37965fb96981503388d6df305313e6d8fc33f504af57295");
     }
 }
 
