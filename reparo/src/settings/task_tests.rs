@@ -241,6 +241,14 @@ fn an_undo_that_would_take_back_everything_is_refused() {
     let database = ["-dest-type=mysql", "-config", file.to_str().unwrap()];
     assert!(refused_pumps(Command::Undo, &database).contains("needs a start"));
     assert!(refused_pumps(Command::Undo, &["-txn=5", "-batch=5"]).contains("-batch needs a database"));
+    for (flags, why) in [
+        (["-rate=5", "-batch=0"], "-rate needs"),
+        (["-rate=-1", "-batch=0"], "-rate must be"),
+        (["-with-dependents", "-overwrite"], "give one of them"),
+    ] {
+        let refusal = refused_pumps(Command::Undo, &[&flags[..], &["-txn=405367742791680000"]].concat());
+        assert!(refusal.contains(why), "{refusal}");
+    }
     assert!(refused_pumps(Command::Undo, &["-txn=5", "-of-undo=x"]).contains("-of-undo needs"));
     assert_eq!(refused_pumps(Command::Undo, &[&database[..], &["-txn=405367742791680000"]].concat()), "");
 }
