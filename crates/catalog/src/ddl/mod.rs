@@ -5,13 +5,14 @@
 //! - [`Statement`] finds the objects that a DDL names, and rewrites it for other servers.
 //! - [`StatementEffect`] says what the DDL does to tables and their rows.
 //! - [`TextSchema`] derives the definitions of tables from all DDLs.
-//! - [`rename_databases`] changes the names of databases in it.
+//! - [`rename_databases`] and [`rename_tables`] change the names in it.
 
 mod databases;
 mod effect;
 mod parser;
 mod rewrite;
 mod statement;
+mod table_names;
 mod text_column;
 mod text_schema;
 mod text_table;
@@ -21,4 +22,5 @@ pub use effect::StatementEffect;
 pub use parser::{Name, Subject};
 pub use rewrite::AddedPrimaryKey;
 pub use statement::{Statement, unquoted_text};
+pub use table_names::rename_tables;
 pub use text_schema::TextSchema;

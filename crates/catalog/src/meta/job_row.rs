@@ -147,6 +147,20 @@ impl JobStep {
         is_selected && (is_dropping || self.is_cleaning_up() || self.has_truncated_partitions())
     }
 
+    /// Whether statements may already see what the job does to the name, the columns or the rows of `table`.
+    pub fn may_have_changed(&self, table: &crate::TableRef) -> bool {
+        const NOT_STARTED: [u8; 2] = [0, 8];
+        let is_same = |a: &str, b: &str| a.to_lowercase() == b.to_lowercase();
+        match self.job_type {
+            _ if NOT_STARTED.contains(&self.state) => false,
+            job_type::ADD_INDEX => false,
+            // These name only one of their tables.
+            job_type::RENAME_TABLES | job_type::EXCHANGE_TABLE_PARTITION => true,
+            _ if self.table_id == 0 => is_same(&self.schema_name, &table.schema),
+            _ => self.table_id == table.table.id.0 || is_same(&self.table_name, &table.table.name),
+        }
+    }
+
     /// When the user gave the statement.
     pub fn start_ts(&self) -> Ts {
         Ts::new(self.start_ts)
