@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use binlog_cli::HostPort;
+use binlog_cli::{HostPort, ServerUrl, ServerUrlError};
 use binlog_database::{Destination, MySqlDestination};
 use binlog_recovery::{ChangeFormat, DestinationSettings, Error, Format};
 
@@ -172,32 +172,22 @@ impl Output {
 impl DestDb {
     /// The same settings for the server of `url`, which is the value of `flag`. None: it is no URL of a server.
     fn at(&self, flag: &str, url: &str) -> Result<Option<Self>, Error> {
-        let Some(server) = url.strip_prefix("mysql://") else { return Ok(None) };
-        let (user, address) = server.rsplit_once('@').unwrap_or(("", server));
-        if user.contains(':') {
-            // The error must not repeat the password.
-            return invalid(format!(
+        let shown = binlog_cli::without_password(url);
+        match ServerUrl::parse(url, MYSQL_PORT) {
+            Ok(ServerUrl { user, address: HostPort { host, port } }) => {
+                let user = if user.is_empty() { self.user.clone() } else { user };
+                Ok(Some(DestDb { host, port, user, ..self.clone() }))
+            }
+            Err(ServerUrlError::Scheme) => Ok(None),
+            Err(ServerUrlError::Password) => invalid(format!(
                 "-{flag} must not contain a password, because other users of this machine can see it. Set the environment variable \
                  {PASSWORD_VARIABLE}, or name a file in the configuration file ([dest-db] password-file)"
-            ));
+            )),
+            Err(ServerUrlError::Database) => invalid(format!(
+                "-{flag} {shown}: name only the server. -rename restores a database under another name"
+            )),
+            Err(ServerUrlError::Address) => invalid(format!("-{flag} {shown}: write mysql://USER@HOST:PORT")),
         }
-        let url = binlog_cli::without_password(url);
-        let address = address.strip_suffix('/').unwrap_or(address);
-        if address.contains('/') {
-            return invalid(format!(
-                "-{flag} {url}: name only the server. -rename restores a database under another name"
-            ));
-        }
-
-        let has_port = !address.ends_with(']') && address.contains(':');
-        let address = if has_port { address.to_owned() } else { format!("{address}:{MYSQL_PORT}") };
-        let Some(HostPort { host, port }) =
-            HostPort::parse(&address).filter(|server| !server.host.is_empty())
-        else {
-            return invalid(format!("-{flag} {url}: write mysql://USER@HOST:PORT"));
-        };
-        let user = if user.is_empty() { &self.user } else { user }.to_owned();
-        Ok(Some(DestDb { host, port, user, ..self.clone() }))
     }
 
     fn server(&self, password: String) -> MySqlDestination {
