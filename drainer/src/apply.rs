@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use crate::Error;
 use crate::context::Context;
 use crate::destination::Output;
+use crate::pause::{Pause, PauseRequest, Tables};
 use crate::relay::{self, Blocking, Ready};
 
 /// The shortest time between two checkpoints, except after a DDL.
@@ -81,6 +82,7 @@ impl Applier {
     pub(crate) async fn run(
         mut self,
         mut batches: mpsc::Receiver<EventBatch>,
+        mut pauses: mpsc::Receiver<PauseRequest>,
         rest_timeout: Duration,
     ) -> Result<(), Error> {
         // The destination is about to change. After a crash, the checkpoint must not say that it is consistent.
@@ -110,6 +112,7 @@ impl Applier {
                 }
                 () = tokio::time::sleep_until(self.saved_at + CHECKPOINT_INTERVAL), if is_unsaved || is_stalled => self.save_checkpoint(false).await?,
                 () = self.context.stop.cancelled(), if is_stalled => break,
+                Some(request) = pauses.recv(), if !self.is_mid_transaction => Box::pin(self.pause(request)).await?,
                 finished = self.queue.wait_for_progress(), if self.queue.unfinished() > 0 => {
                     self.finish_events(finished.map_err(|source| Error::ApplyFailed { after, source })?).await?;
                 }
@@ -138,6 +141,17 @@ impl Applier {
         self.queue.sink.close().await.map_err(|source| Error::ApplyFailed { after, source })
     }
 
+    async fn pause(&mut self, request: PauseRequest) -> Result<(), Error> {
+        self.wait_for_sink(0).await?;
+        self.save_checkpoint(false).await?;
+        match Pause::grant(request, self.queue.durable().commit_ts).await {
+            Tables::Untouched => {}
+            Tables::Swapped => self.queue.sink.reread_tables(),
+            Tables::Unknown => return Err(Error::SwapUnfinished),
+        }
+        Ok(())
+    }
+
     fn can_submit(&self) -> bool {
         // A sink for TiDB sometimes waits for a checkpoint at its last event. That needs the rest of the transaction.
         let is_database = matches!(self.context.settings.destination, Output::Database(_));
@@ -150,9 +164,17 @@ impl Applier {
         let mut events: Vec<Event> = Vec::new();
         for batch in &mut batches {
             events.append(&mut batch.events);
-            self.queue.sink.add_remarks(std::mem::take(&mut batch.remarks));
+            self.queue.sink.add_remarks(
+                self.context.settings.routes.apply_to_remarks(std::mem::take(&mut batch.remarks))?,
+            );
             self.context.metrics.skipped_events.inc_by(batch.skipped_count);
         }
+        for event in &events {
+            if let (Event::Ddl(ddl), Some(_)) = (event, &self.context.settings.source) {
+                self.context.tables.follow(ddl)?;
+            }
+        }
+        self.context.settings.routes.apply(&mut events)?;
         let Some(last_batch) = batches.last() else { return Ok(()) };
         let (complete_through, schema_version) = (last_batch.complete_through, last_batch.schema_version);
         self.is_mid_transaction = last_batch.has_events_above;

@@ -19,6 +19,8 @@ pub(crate) struct Cluster {
     pub(crate) id: ClusterId,
     pub(crate) registry: Registry,
     pub(crate) oracle: Oracle,
+    /// None in an embedded cluster.
+    pub(crate) pd: Option<PdClient>,
     /// Reads the schema history from TiKV, for pumps that do not have it. None in an embedded cluster.
     pub(crate) schema_source: Option<Arc<dyn SchemaSource>>,
     /// Whether TiDB compares all strings bytewise, ignoring collations, as clusters from before TiDB 6.0 may do.
@@ -36,6 +38,7 @@ impl Cluster {
                 registry: cluster.registry(),
                 oracle: Oracle::embedded(&cluster),
                 schema_source: None,
+                pd: None,
                 compares_bytes: false,
             }));
         }
@@ -49,6 +52,7 @@ impl Cluster {
         Ok(Some(Cluster {
             id,
             registry,
+            pd: Some(pd.clone()),
             compares_bytes: binlog_cluster::compares_bytes(pd).await,
             oracle,
             schema_source: Some(schema),

@@ -11,7 +11,8 @@ use binlog_types::TlsConfig;
 use serde::Deserialize;
 
 use crate::groups::{
-    CHECKPOINT, COMPATIBILITY, DESTINATION, FILTER, HTTP, KAFKA, LOOPBACK, NODE, NOT_SUPPORTED, RELAY, SOURCE,
+    CHECKPOINT, COMPATIBILITY, COPY, DESTINATION, FILTER, HTTP, KAFKA, LOOPBACK, NODE, NOT_SUPPORTED, RELAY,
+    ROUTES, SOURCE,
 };
 
 binlog_cli::settings! {
@@ -24,8 +25,8 @@ binlog_cli::settings! {
             /// Run without PD: the directory that all nodes of this machine share.
             cluster_dir: String = text("DIR"),
             /// Without a checkpoint, replicate the transactions that committed after this TSO. -1: from now
-            /// on.
-            initial_commit_ts: i64 = integer("TSO").default("-1"),
+            /// on, even after a restore into the destination.
+            initial_commit_ts: Option<i64> = integer("TSO").empty_means("-1"),
             /// Continue without binlogs that a pump has lost. Copy PUMP:AFTER-THROUGH from the error message.
             accept_gap: Vec<String> = list("GAP,…"),
             /// Read a pump although it has another store than before. Copy PUMP:UUID from the error message.
@@ -40,6 +41,22 @@ binlog_cli::settings! {
         DESTINATION => {
             /// The `[syncer]` section.
             syncer: Syncer = section::<Syncer>(),
+        }
+        COPY => {
+            /// The `[source]` section.
+            source: SourceConfig = section::<SourceConfig>(),
+            /// Without a checkpoint, first copy the existing tables from -source.
+            copy: bool = switch(),
+            /// Compare all tables with -source this often, for example 24h. Default: never.
+            compare_every: String = text("DURATION"),
+            /// The most rows that a comparison reads in a second. 0: no limit.
+            compare_rate: u32 = integer("ROWS").default("500000"),
+            /// Copy a table again if a comparison finds a difference.
+            repair: bool = switch(),
+            /// Copy no larger table without an order, by the estimate of TiDB.
+            repair_max_size: binlog_types::ByteSize = text("SIZE").default("10GiB"),
+            /// Copy a table at most this often in a day without an order. 0: never.
+            repairs_per_day: u32 = integer("N").default("3"),
         }
         NODE => {
             /// The directory for this drainer's own files.
@@ -127,6 +144,10 @@ binlog_cli::settings! {
             /// FLASHBACK can be replicated. Default: do not keep them.
             recycle_bin: String = in_file("DURATION"),
         }
+        ROUTES => {
+            /// Other names in the destination.
+            route: Vec<Route> = listed(),
+        }
         LOOPBACK => {
             /// Mark written changes, and skip changes that carry the mark of this channel.
             loopback_control: bool = switch(),
@@ -142,6 +163,23 @@ binlog_cli::settings! {
             safe_mode: bool = switch(),
             /// Ignored: the schema comes from the pumps.
             load_schema_snapshot: bool = switch(),
+        }
+    }
+
+    /// The `[source]` section.
+    #[derive(Clone)]
+    #[serde(deny_unknown_fields)]
+    pub struct SourceConfig {
+        COPY => {
+            /// A TiDB of the cluster, as mysql://USER@HOST:PORT. The drainer only reads it, to compare tables and
+            /// to copy those in doubt.
+            url: String = text("URL").name("source"),
+            /// The user's password.
+            password: String = in_file("TEXT"),
+            /// The password as `binlogctl -cmd encrypt` prints it, instead of `password`.
+            encrypted_password as "encrypted_password": String = in_file("TEXT"),
+            /// The `[source.security]` section.
+            security: TlsConfig = listed(),
         }
     }
 
@@ -286,6 +324,16 @@ pub struct MigrateRule {
     pub target: SourceName,
 }
 
+/// A `[[syncer.route]]` section. Its names have no wildcards.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Route {
+    /// A database or a table of the source.
+    pub source: SourceName,
+    /// Its name in the destination.
+    pub target: SourceName,
+}
+
 /// Selects tables by names with wildcards. If `table` is empty: all tables of the database.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case", default, deny_unknown_fields)]
@@ -304,6 +352,14 @@ pub struct FilterRule {
     pub ignore_event: Vec<String>,
     /// Skip DDLs that match one of these regular expressions.
     pub ignore_sql: Vec<String>,
+}
+
+impl fmt::Debug for SourceConfig {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SourceConfig")
+            .field("url", &binlog_cli::without_password(&self.url))
+            .finish_non_exhaustive()
+    }
 }
 
 impl fmt::Debug for Destination {

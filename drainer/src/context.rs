@@ -17,8 +17,10 @@ use tokio_util::sync::CancellationToken;
 use crate::Error;
 use crate::cluster::Cluster;
 use crate::metrics::Metrics;
+use crate::pause::PauseRequest;
 use crate::reader_state::ReaderStateFile;
 use crate::settings::Settings;
+use crate::table_states::TableStates;
 
 /// A destination that has work for this long without a pause is what the drainer waits for.
 const BUSY_AFTER: Duration = Duration::from_secs(3);
@@ -52,6 +54,14 @@ pub(crate) struct Context {
     pub(crate) skipped_commits: SkippedCommits,
     /// The sink's tables in doubt, once it is open.
     pub(crate) doubts: OnceLock<Doubts>,
+    /// The pumps that the stream reads.
+    pub(crate) members: Mutex<Vec<Member>>,
+    pub(crate) tables: TableStates,
+    pub(crate) pauses: mpsc::Sender<PauseRequest>,
+    /// The snapshot of the first copy, once it is complete.
+    pub(crate) first_copy: watch::Sender<Option<CommitTs>>,
+    /// The snapshot of the running copy.
+    copy_snapshot: Mutex<Option<CommitTs>>,
     /// The last saved checkpoint. 0: none yet.
     checkpoint: AtomicU64,
     /// The position at which this run started. Used until a checkpoint is saved. 0: not known yet, or the present.
@@ -68,6 +78,12 @@ pub(crate) struct Context {
     busy_since: Mutex<Option<Duration>>,
 }
 
+/// The other ends of a context's channels.
+pub(crate) struct Requests {
+    pub(crate) discovery: mpsc::Receiver<ReplySender>,
+    pub(crate) pauses: mpsc::Receiver<PauseRequest>,
+}
+
 impl Context {
     pub(crate) fn new(
         settings: Settings,
@@ -76,13 +92,19 @@ impl Context {
         metrics: Metrics,
         reader_state: Arc<ReaderStateFile>,
         clock: ClockHandle,
-        discovery_requests: mpsc::Sender<ReplySender>,
-    ) -> Self {
+    ) -> (Self, Requests) {
+        let (discovery_requests, discovery) = mpsc::channel(16);
+        let (pauses, pause_requests) = mpsc::channel(1);
         let now = clock.monotonic();
         let saved_skips = reader_state.skips().into_iter().map(|skip| skip.commit_ts());
         let skipped_commits =
             SkippedCommits::new(settings.event_filter.ignored_commits.iter().copied().chain(saved_skips));
-        Context {
+        let context = Context {
+            tables: TableStates::new(&settings.data_dir),
+            members: Mutex::default(),
+            pauses,
+            first_copy: watch::Sender::default(),
+            copy_snapshot: Mutex::default(),
             settings,
             cluster,
             node,
@@ -102,7 +124,8 @@ impl Context {
             startup_wait: Mutex::new("starting".to_owned()),
             last_applied_at: Mutex::new(now),
             busy_since: Mutex::new(None),
-        }
+        };
+        (context, Requests { discovery, pauses: pause_requests })
     }
 
     pub(crate) fn checkpoint(&self) -> CommitTs {
@@ -113,9 +136,18 @@ impl Context {
         self.start_position.store(ts.raw(), Ordering::SeqCst);
     }
 
-    /// Pumps must keep binlogs above this position: the checkpoint or, without one, the start of this run.
+    /// The checkpoint or, without one, the start of this run.
     pub(crate) fn position(&self) -> CommitTs {
         self.checkpoint().max(CommitTs::new(self.start_position.load(Ordering::SeqCst)))
+    }
+
+    pub(crate) fn keep_binlogs_after(&self, copy_snapshot: Option<CommitTs>) {
+        *self.copy_snapshot.lock() = copy_snapshot;
+    }
+
+    /// Pumps must keep the binlogs above this position, and must not go offline with them.
+    pub(crate) fn kept_position(&self) -> CommitTs {
+        self.position().min(self.copy_snapshot.lock().unwrap_or(CommitTs::MAX))
     }
 
     pub(crate) fn set_checkpoint(&self, ts: CommitTs) {

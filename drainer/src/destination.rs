@@ -202,7 +202,11 @@ pub(crate) fn parse_checkpoint(
     }))
 }
 
-fn decrypt(key: &str, text: &str, env: &impl Fn(&str) -> Option<String>) -> Result<Option<String>, Error> {
+pub(crate) fn decrypt(
+    key: &str,
+    text: &str,
+    env: &impl Fn(&str) -> Option<String>,
+) -> Result<Option<String>, Error> {
     if text.is_empty() {
         return Ok(None);
     }

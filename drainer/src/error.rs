@@ -58,6 +58,17 @@ pub enum Error {
         /// The position in the registry.
         position: CommitTs,
     },
+    /// The first copy has failed, or the drainer cannot prepare for copies.
+    #[error("{why}")]
+    Upkeep {
+        /// What has happened, and what to do.
+        why: String,
+        /// Whether a later start may succeed without help.
+        may_pass: bool,
+    },
+    /// The destination has failed while a copy was taking the place of its table.
+    #[error("the swap of a copy may be half done. Start the drainer again, and it finishes the swap")]
+    SwapUnfinished,
     /// The destination refused a change.
     #[error("cannot apply the binlogs after commit_ts {after}: {source}")]
     ApplyFailed {
@@ -108,12 +119,14 @@ impl Error {
             | Error::DestinationUnavailable(_)
             | Error::CheckpointLost { .. }
             | Error::NotRecovered(_)
+            | Error::Upkeep { .. }
             | Error::Metrics(_) => 1,
             Error::Listen { .. }
             | Error::NameTaken(_)
             | Error::ApplyFailed { .. }
             | Error::StreamFailed(_)
             | Error::Relay(_)
+            | Error::SwapUnfinished
             | Error::TaskPanicked(_) => 2,
             Error::Recovered { .. } => 3,
         }

@@ -157,12 +157,20 @@ impl EventRules {
         })
     }
 
+    fn rules_of(&self, schema: &str, table: &str) -> impl Iterator<Item = &Rule> {
+        self.rules.iter().filter(|rule| {
+            rule.schema.is_match(schema) && rule.table.as_ref().is_none_or(|t| t.is_match(table))
+        })
+    }
+
+    /// Whether a rule may leave out rows or DDLs of this table.
+    pub(crate) fn concern(&self, schema: &str, table: &str) -> bool {
+        self.rules_of(schema, table)
+            .any(|rule| !rule.ignored_events.is_empty() || !rule.ignored_sql.is_empty())
+    }
+
     fn ignores(&self, schema: &str, table: &str, event_kind: &str, is_ddl: bool, query: &str) -> bool {
-        let matching_rules = || {
-            self.rules.iter().filter(|rule| {
-                rule.schema.is_match(schema) && rule.table.as_ref().is_none_or(|t| t.is_match(table))
-            })
-        };
+        let matching_rules = || self.rules_of(schema, table);
         let all_of_kind = if is_ddl { "all ddl" } else { "all dml" };
         let none_of_kind = if is_ddl { "none ddl" } else { "none dml" };
         let synonym = match event_kind {

@@ -137,8 +137,8 @@ fn accept_members(update: Option<NewMembers>) -> Result<Vec<Member>, Error> {
     Ok(update.members)
 }
 
-/// Returns where the stream starts: at the checkpoint, at the configured position, or now. In the last case, also sends
-/// the position to `start_sender`.
+/// Returns where the stream starts: at the checkpoint, at the configured position, after the first copy, or now. In the
+/// last two cases, also sends the position to `start_sender`.
 async fn start_position(
     context: &Context,
     checkpoint: Option<Checkpoint>,
@@ -155,12 +155,21 @@ async fn start_position(
     let after = match context.settings.initial_commit_ts {
         Some(ts) => ts,
         None => {
-            let now = fetch_now(context).await?;
-            let _ = start_sender.send(now).await;
-            now
+            let start = match context.settings.copies_first() {
+                true => first_copy(context).await?,
+                false => fetch_now(context).await?,
+            };
+            let _ = start_sender.send(start).await;
+            start
         }
     };
     Ok((after, Start::At(after)))
+}
+
+async fn first_copy(context: &Context) -> Result<CommitTs, Error> {
+    let mut copy = context.first_copy.subscribe();
+    let snapshot = copy.wait_for(Option::is_some).await;
+    snapshot.ok().and_then(|snapshot| *snapshot).ok_or(Error::TaskPanicked("upkeep"))
 }
 
 async fn fetch_now(context: &Context) -> Result<CommitTs, Error> {

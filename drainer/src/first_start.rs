@@ -1,31 +1,41 @@
 //! Finds where a drainer without a checkpoint starts, if reparo has restored its destination.
 
-use binlog_database::{Destination, Session};
+use std::collections::BTreeSet;
+
+use binlog_catalog::FilterLists;
+use binlog_database::{Destination, OwnTable, Session};
 use binlog_sink::{Checkpoint, Doubts, Sink};
-use binlog_types::{ClusterId, CommitTs, SchemaVersion};
+use binlog_types::{ClusterId, SchemaVersion};
 
 use crate::Error;
+use crate::settings::Settings;
 
 /// The schema in which reparo keeps its state. docs/design/restoring.md describes its tables.
 const SCHEMA: &str = "tidb_binlog_reparo";
 
-/// If the last restore into the destination has made a copy of this cluster, saves its end as the checkpoint, with its
+/// If the last restore into the destination has made a copy of these tables, saves its end as the checkpoint, with its
 /// doubts. A start at the present would lose the changes since then.
-///
-/// # Errors
-/// If that restore is not complete.
 pub(crate) async fn continue_restore(
     sink: &mut Sink,
     destination: &Destination,
     cluster: ClusterId,
+    settings: &Settings,
 ) -> Result<Option<Checkpoint>, Error> {
     let restored = read_restore(destination, cluster).await.map_err(Error::DestinationUnavailable)?;
-    let Some((through, is_complete)) = restored else { return Ok(None) };
-    if !is_complete {
-        return Err(Error::Config(format!(
-            "a restore into the destination has stopped at commit_ts {through}, and is not complete. Run it again, or set -initial-commit-ts"
-        )));
-    }
+    let Some((identity, checkpoint)) = restored else { return Ok(None) };
+    let renames = settings.routes.pairs().iter().map(|(from, to)| format!("{from}:{to}")).collect();
+    let end = match checkpoint {
+        _ if !settings.follows_restore => Err("-initial-commit-ts is -1"),
+        None => Err("it has read another cluster, or files"),
+        Some(Checkpoint { consistent: false, .. }) => Err("it is not complete"),
+        Some(_) if !has_tables(&identity, settings.event_filter.table_filter.lists(), renames) => {
+            Err("it has other tables or other names")
+        }
+        Some(checkpoint) => Ok(checkpoint.commit_ts),
+    };
+    let Ok(through) = end.inspect_err(|why| {
+    tracing::warn!(restore = identity, "starting at the present, and not where the restore into the destination has ended: {why}. The changes in between will be missing");
+}) else { return Ok(None) };
     tracing::info!(%through, "starting where the restore into the destination has ended");
     let checkpoint = Checkpoint { commit_ts: through, schema_version: SchemaVersion(0), consistent: true };
     let take_over = async {
@@ -37,22 +47,75 @@ pub(crate) async fn continue_restore(
     Ok(Some(checkpoint))
 }
 
-/// Returns the position of the last restore of this cluster, and whether it is complete. Ignores one under other names.
+/// Returns the description of the last restore, and its checkpoint for this cluster.
 async fn read_restore(
     destination: &Destination,
     cluster: ClusterId,
-) -> Result<Option<(CommitTs, bool)>, binlog_sink::Error> {
+) -> Result<Option<(String, Option<Checkpoint>)>, binlog_sink::Error> {
     let mut session = Session::open(destination).await?;
-    let mut text = None;
-    if session.has_table(SCHEMA, "restore").await? && session.has_table(SCHEMA, "checkpoint").await? {
-        let [restore, checkpoint] =
-            ["restore", "checkpoint"].map(|table| session.quoted_table_name(SCHEMA, table));
-        let sql = format!(
-            "SELECT checkPoint FROM {checkpoint}, {restore} WHERE clusterID = '{cluster}' AND identity NOT LIKE '%, renamed %'"
-        );
-        text = session.fetch_texts(&sql).await?.into_iter().flatten().flatten().next();
-    }
+    let identity =
+        OwnTable::new(SCHEMA, "restore", "").select_column(&mut session, "identity", "").await?.pop();
+    let of_cluster = format!("WHERE clusterID = '{cluster}'");
+    let text = OwnTable::new(SCHEMA, "checkpoint", "")
+        .select_column(&mut session, "checkPoint", &of_cluster)
+        .await?
+        .pop();
     session.close().await;
     let checkpoint = text.map(|text| binlog_sink::checkpoint_of_row(cluster.0, &text)).transpose()?.flatten();
-    Ok(checkpoint.map(|checkpoint| (checkpoint.commit_ts, checkpoint.consistent)))
+    Ok(identity.map(|identity| (identity, checkpoint)))
+}
+
+/// Whether the restore that `identity` describes has all tables of a filter, under the same names. This compares the
+/// patterns as texts, so it may say no to a restore that has them.
+fn has_tables(identity: &str, filter: &FilterLists, renames: Vec<String>) -> bool {
+    let set = |names: Vec<String>| -> BTreeSet<String> {
+        names.iter().map(|name| name.to_lowercase().replace('\\', "/")).collect()
+    };
+    let listed = |label: &str| {
+        let list = identity.split(", ").find_map(|part| part.strip_prefix(label)).unwrap_or_default();
+        set(list.split_whitespace().map(str::to_owned).collect())
+    };
+    let joined = |tables: &[(String, String)]| {
+        set(tables.iter().map(|(database, table)| format!("{database}.{table}")).collect())
+    };
+    let (databases, tables) = (listed("databases "), listed("tables "));
+    let has_table = |name: &String| {
+        tables.contains(name)
+            || name.split_once('.').is_some_and(|(database, _)| databases.contains(database))
+    };
+    let has_selected = (!filter.do_dbs.is_empty() || !filter.do_tables.is_empty())
+        && set(filter.do_dbs.clone()).is_subset(&databases)
+        && joined(&filter.do_tables).iter().all(has_table);
+    (databases.is_empty() && tables.is_empty() || has_selected)
+        && listed("without databases ").is_subset(&set(filter.ignore_dbs.clone()))
+        && listed("without tables ").is_subset(&joined(&filter.ignore_tables))
+        && listed("renamed ") == set(renames)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restore_must_have_all_tables_of_the_drainer() {
+        let (all, shop) =
+            (FilterLists::default(), FilterLists { do_dbs: vec!["Shop".into()], ..FilterLists::default() });
+        let orders =
+            FilterLists { do_tables: vec![("shop".into(), "orders".into())], ..FilterLists::default() };
+        for (restored, expected) in [
+            (", change by change", [true, true, true]),
+            (", databases crm shop", [false, true, true]),
+            (", tables shop.orders", [false, false, true]),
+            (", without tables shop.orders", [false; 3]),
+            (", renamed shop:store", [false; 3]),
+        ] {
+            let identity = format!("cluster 1, after 0, through 9{restored}");
+            assert_eq!(
+                [&all, &shop, &orders].map(|filter| has_tables(&identity, filter, Vec::new())),
+                expected,
+                "{restored}"
+            );
+        }
+        assert!(has_tables("cluster 1, renamed shop:store", &all, vec!["shop:store".into()]));
+    }
 }

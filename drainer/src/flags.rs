@@ -6,7 +6,8 @@ use binlog_cli::shared_flags::{LOG, TLS};
 
 use crate::config::Config;
 use crate::groups::{
-    CHECKPOINT, COMPATIBILITY, DESTINATION, FILTER, HTTP, KAFKA, LOOPBACK, NODE, NOT_SUPPORTED, RELAY, SOURCE,
+    CHECKPOINT, COMPATIBILITY, COPY, DESTINATION, FILTER, HTTP, KAFKA, LOOPBACK, NODE, NOT_SUPPORTED, RELAY,
+    ROUTES, SOURCE,
 };
 
 /// All settings of `drainer`, for the command line, the environment and the configuration file.
@@ -20,6 +21,10 @@ pub const PROGRAM: Program = Program {
             "drainer -pd-urls http://pd:2379 -data-dir /data/drainer -config drainer.toml",
         ),
         (
+            "First copy the existing tables, and compare them every day:",
+            "drainer -pd-urls http://pd:2379 -source mysql://reader@tidb:4000 -copy \\\n  -compare-every 24h -config drainer.toml",
+        ),
+        (
             "Replicate to an SQLite file, and start after a full backup:",
             "drainer -pd-urls http://pd:2379 -dest-db-type sqlite -dest-path copy.db \\\n  -initial-commit-ts 443852055297916932",
         ),
@@ -30,10 +35,12 @@ pub const PROGRAM: Program = Program {
     groups: &[
         SOURCE,
         DESTINATION,
+        COPY,
         KAFKA,
         CHECKPOINT,
         RELAY,
         FILTER,
+        ROUTES,
         LOOPBACK,
         NODE,
         HTTP,

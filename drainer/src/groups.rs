@@ -20,6 +20,30 @@ pub(crate) const DESTINATION: Group = Group::new(
     ],
 );
 
+pub(crate) const COPY: Group = Group::new(
+    "Copy, compare, repair",
+    &[
+        Flag::in_file("source.security.ssl-ca", "FILE", "The CA certificate (PEM). It turns TLS on."),
+        Flag::in_file("source.security.ssl-cert", "FILE", "The client certificate (PEM)."),
+        Flag::in_file("source.security.ssl-key", "FILE", "The key of this certificate (PEM)."),
+        Flag::in_file("source.security.cert-allowed-cn", "NAMES", "Ignored."),
+    ],
+);
+
+pub(crate) const ROUTES: Group = Group::new(
+    "Routes",
+    &[
+        Flag::in_file(
+            "syncer.route.source.schema",
+            "NAME",
+            "A database that has another name in the destination.",
+        ),
+        Flag::in_file("syncer.route.source.table", "NAME", "Only this table of it. Default: all."),
+        Flag::in_file("syncer.route.target.schema", "NAME", "The database in the destination."),
+        Flag::in_file("syncer.route.target.table", "NAME", "The table there. Default: the same name."),
+    ],
+);
+
 pub(crate) const KAFKA: Group = Group::new(
     "Kafka",
     &[Flag::in_file(

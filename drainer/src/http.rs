@@ -13,7 +13,9 @@ use binlog_types::{CommitTs, DoubtCause, SourceGap};
 use serde::Serialize;
 
 use crate::context::Context;
+use crate::name::Name;
 use crate::report;
+use crate::upkeep::orders;
 
 type ArcContext = Arc<Context>;
 
@@ -28,8 +30,13 @@ pub(crate) fn router(context: ArcContext) -> Router {
         .route("/status", get(status))
         .route("/commit_ts", get(commit_ts))
         .route("/state/{node}/{action}", put(state));
-    let guarded_routes =
-        Router::new().route("/skip/{commit_ts}", put(skip)).route("/trust/{table}", put(trust));
+    let guarded_routes = Router::new()
+        .route("/skip/{commit_ts}", put(skip))
+        .route("/trust/{table}", put(trust))
+        .route("/tables", get(tables))
+        .route("/copy/{table}", put(copy))
+        .route("/compare", put(compare))
+        .route("/compare/{table}", put(compare));
     Router::new()
         .route("/metrics", get(metrics))
         .merge(binlog_monitor::assets())
@@ -67,6 +74,8 @@ struct Status {
     skips: Vec<crate::reader_state::SkippedCommit>,
     /// The tables that may differ from the source.
     tables_in_doubt: Vec<TableInDoubt>,
+    /// The tables that the drainer has copied or compared, or is going to.
+    tables: Vec<binlog_monitor::TableReport>,
 }
 
 #[derive(Debug, Serialize)]
@@ -97,6 +106,7 @@ async fn status(State(context): State<ArcContext>) -> Response {
         unreachable,
         accepted_gaps: context.reader_state.accepted_gaps(),
         skips: context.reader_state.skips(),
+        tables: context.tables.reports(false),
         tables_in_doubt: context
             .tables_in_doubt()
             .into_iter()
@@ -171,6 +181,33 @@ async fn trust(State(context): State<ArcContext>, Path(table): Path<String>) -> 
         Err(message) => (message, FAILURE),
     };
     json_response(serde_json::to_string_pretty(&Reply::<()> { message, code, data: None }))
+}
+
+/// `GET /tables`: `Tables` of the status, with the keys that differ.
+async fn tables(State(context): State<ArcContext>) -> Response {
+    let reply =
+        Reply { message: context.waits_for(), code: SUCCESS, data: Some(context.tables.reports(true)) };
+    json_response(serde_json::to_string(&reply))
+}
+
+async fn copy(State(context): State<ArcContext>, Path(table): Path<String>) -> Response {
+    order_response("copy", orders::copy(&context, &table).await)
+}
+
+async fn compare(State(context): State<ArcContext>, table: Option<Path<String>>) -> Response {
+    order_response("comparison", orders::compare(&context, table.as_ref().map(|table| table.as_str())).await)
+}
+
+fn order_response(work: &str, tables: Result<Vec<Name>, crate::Error>) -> Response {
+    let reply = match tables {
+        Ok(tables) => Reply {
+            message: format!("the {work} is ordered"),
+            code: SUCCESS,
+            data: Some(Vec::from_iter(tables.iter().map(Name::to_string))),
+        },
+        Err(error) => Reply { message: error.to_string(), code: FAILURE, data: None },
+    };
+    json_response(serde_json::to_string_pretty(&reply))
 }
 
 /// Changes the node's state. The HTTP reply does not wait until the drainer has reacted.

@@ -11,7 +11,7 @@
 //! `fetch` reads, merges and decodes the next batches while `apply` hands the previous ones to the sink. The checkpoint
 //! covers only events that are durable in the destination. It advances even if nothing is committed. [`Drainer::start`]
 //! and [`Drainer::run_until`] show the order of starting and stopping. With a relay log, `apply` writes the events to
-//! it first.
+//! it first. With `-source`, `upkeep` copies and compares tables beside them.
 //!
 //! **Invariant:** everything at or below a saved checkpoint was applied, or skipped because a setting or an
 //! operator says so.
@@ -35,18 +35,26 @@ mod http;
 mod imports;
 mod kafka;
 mod metrics;
+mod name;
+mod opening;
+mod pause;
 mod process;
 mod pump_discovery;
 mod reader_state;
 mod registrar;
 mod relay;
 mod report;
+mod routes;
 mod run;
 mod serve;
 mod settings;
+mod source_settings;
+mod table_states;
+mod upkeep;
 
 pub use config::{
-    CheckpointConfig, Config, Destination, FilterRule, MigrateRule, Relay, SourceName, Syncer, TableName,
+    CheckpointConfig, Config, Destination, FilterRule, MigrateRule, Relay, Route, SourceConfig, SourceName,
+    Syncer, TableName,
 };
 pub use error::Error;
 pub use flags::PROGRAM;

@@ -87,6 +87,7 @@ async fn update_members(
     if known_members.as_ref() == Some(&pumps) {
         return Ok(());
     }
+    context.members.lock().clone_from(&pumps);
     let (in_use, used) = oneshot::channel();
     let update = NewMembers { members: pumps.clone(), in_use };
     if new_members.send(update).await.is_err() || used.await.is_err() {

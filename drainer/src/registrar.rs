@@ -59,7 +59,7 @@ pub(crate) async fn hold_name(release: CancellationToken, mut lease: NameLease) 
 
 /// Writes the drainer's entry, with its state and its position.
 pub(crate) async fn publish(context: &Context) -> Result<(), binlog_cluster::Error> {
-    context.node.publish(context.position(), context.approximate_now()).await.map(|_| ())
+    context.node.publish(context.kept_position(), context.approximate_now()).await.map(|_| ())
 }
 
 /// Publishes the entry every second until the drainer stops. An outage of the registry is no reason to stop: pumps keep

@@ -68,6 +68,8 @@ pub(crate) fn current(context: &Context) -> Report {
             gaps: context.reader_state.accepted_gaps().into_iter().collect(),
             skips: context.reader_state.skips().len(),
             doubts: context.tables_in_doubt(),
+            tables: context.tables.reports(false),
+            compare_every: context.settings.source.as_ref().and_then(|source| source.compare_every),
         }),
     }
 }

@@ -8,7 +8,6 @@ use binlog_cli::tls::Handshake;
 use binlog_cli::{HostPort, hostname};
 use binlog_cluster::{Action, NodeState};
 use binlog_disk::DirLock;
-use binlog_sink::{Checkpoint, Sink, SinkOptions};
 use binlog_types::{NodeId, SystemClock};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
@@ -18,13 +17,13 @@ use tokio_util::sync::CancellationToken;
 
 use crate::apply::Applier;
 use crate::cluster::{Cluster, SOURCE_TIMEOUT};
-use crate::context::Context;
+use crate::context::{Context, Requests};
 use crate::destination::Output;
 use crate::metrics::Metrics;
+use crate::opening::{OpenSink, open_sink};
 use crate::reader_state::ReaderStateFile;
-use crate::relay::{self, Blocking, run_blocking};
 use crate::settings::Settings;
-use crate::{Config, Error, action_log, fetch, first_start, kafka, pump_discovery, registrar, report, serve};
+use crate::{Config, Error, action_log, fetch, pump_discovery, registrar, relay, report, serve};
 
 /// How many decoded batches may wait between the fetching and the applying task. The memory budget limits
 /// them, too.
@@ -79,6 +78,7 @@ fn may_pass(error: &Error) -> bool {
     match error {
         Error::DestinationUnavailable(error) => error.is_retryable() || error.may_have_lost_rows(),
         Error::ClusterUnavailable { source, .. } => source.is_retryable(),
+        Error::Upkeep { may_pass, .. } => *may_pass,
         _ => false,
     }
 }
@@ -92,6 +92,7 @@ pub struct Drainer {
     applying: TaskHandle,
     heartbeat: TaskHandle,
     serving: TaskHandle,
+    upkeep: TaskHandle,
     discovery: JoinHandle<()>,
     action_log: JoinHandle<()>,
     stop_serving: CancellationToken,
@@ -107,13 +108,6 @@ struct Claims {
     release_name: CancellationToken,
     /// Held until the drainer has stopped.
     _directories: Vec<DirLock>,
-}
-
-/// What [`open_sink`] returns.
-struct OpenSink {
-    sink: Sink,
-    checkpoint: Option<Checkpoint>,
-    relay: Option<Blocking<relay::Writer>>,
 }
 
 /// Why a drainer began to stop. It may also fail while it stops.
@@ -157,10 +151,10 @@ impl Drainer {
         let clock = SystemClock::handle();
         let metrics = Metrics::new(clock.clone())?;
         metrics.runtime.add_runtime(tokio::runtime::Handle::current());
-        let (discovery_sender, discovery_requests) = mpsc::channel(16);
+
         let node = registrar::node(id, &settings, &cluster, &clock);
-        let context =
-            Context::new(settings, cluster, node, metrics, Arc::new(reader_state), clock, discovery_sender);
+        let (context, requests) =
+            Context::new(settings, cluster, node, metrics, Arc::new(reader_state), clock);
         let context = Arc::new(context);
         let lease = registrar::claim_name(&context).await.map_err(Error::cluster("take this node's name"))?;
         let release_name = CancellationToken::new();
@@ -178,15 +172,15 @@ impl Drainer {
         };
         tracing::info!(node_id = %context.node.id(), %addr, cluster = %context.cluster.id, downstream = ?context.settings.destination, checkpoint = ?opened.checkpoint, "drainer starts");
         let listener = serve::Listener { listener, handshake };
-        Ok(Self::spawn(context, addr, listener, discovery_requests, opened, claims))
+        Ok(Self::spawn(context, addr, listener, requests, opened, claims))
     }
 
     fn spawn(
         context: Arc<Context>,
         addr: SocketAddr,
         listener: serve::Listener,
-        discovery_requests: mpsc::Receiver<crate::context::ReplySender>,
-        OpenSink { sink, checkpoint, relay }: OpenSink,
+        requests: Requests,
+        OpenSink { sink, checkpoint, relay, upkeep }: OpenSink,
         claims: Claims,
     ) -> Self {
         let (members, new_members) = mpsc::channel(1);
@@ -207,7 +201,7 @@ impl Drainer {
         Drainer {
             addr,
             serving: tokio::spawn(serve::run(Arc::clone(&context), listener, stop_serving.clone())),
-            discovery: tokio::spawn(pump_discovery::run(Arc::clone(&context), discovery_requests, members)),
+            discovery: tokio::spawn(pump_discovery::run(Arc::clone(&context), requests.discovery, members)),
             fetching: tokio::spawn(fetch::run(
                 Arc::clone(&context),
                 checkpoint,
@@ -215,7 +209,11 @@ impl Drainer {
                 start_sender,
                 batches,
             )),
-            applying: tokio::spawn(applier.run(fetched_batches, APPLY_REST_TIMEOUT)),
+            applying: tokio::spawn(applier.run(fetched_batches, requests.pauses, APPLY_REST_TIMEOUT)),
+            upkeep: match upkeep {
+                Some(upkeep) => tokio::spawn(upkeep.run()),
+                None => tokio::spawn(std::future::pending()),
+            },
             heartbeat: tokio::spawn(registrar::heartbeat(Arc::clone(&context))),
             action_log: tokio::spawn(action_log::run(Arc::clone(&context))),
             context,
@@ -273,6 +271,7 @@ impl Drainer {
             end = &mut self.fetching => { fetching_ended = true; failure = task_error("fetch", end); }
             end = &mut self.applying => { applying_ended = true; failure = task_error("apply", end); }
             end = &mut self.heartbeat => failure = task_error("heartbeat", end),
+            end = &mut self.upkeep => failure = task_error("upkeep", end),
             end = &mut self.serving => failure = task_error("serve", end),
             end = &mut self.claims.name_renewal => {
                 // Another drainer may write to the destination now. So stop at once, as in a crash, without any further
@@ -318,11 +317,13 @@ impl Drainer {
                 }
             }
         }
+        // Only now, so that a running swap has ended.
+        self.upkeep.abort();
         // Wait for the heartbeat task first: an in-flight heartbeat could overwrite the final registry entry.
         if !self.heartbeat.is_finished() && timeout(CLOSE_TIMEOUT, &mut self.heartbeat).await.is_err() {
             self.heartbeat.abort();
         }
-        let finish = self.context.node.finish(self.context.position(), self.context.approximate_now());
+        let finish = self.context.node.finish(self.context.kept_position(), self.context.approximate_now());
         if timeout(CLOSE_TIMEOUT, finish).await.is_err() {
             tracing::error!(
                 "the registry does not answer, so it does not show that this drainer has stopped; binlogctl shows its old state"
@@ -350,7 +351,7 @@ impl Drop for Drainer {
         self.context.stop.cancel();
         self.claims.release_name.cancel();
         self.stop_serving.cancel();
-        for task in [&self.fetching, &self.applying, &self.heartbeat, &self.serving] {
+        for task in [&self.fetching, &self.applying, &self.heartbeat, &self.serving, &self.upkeep] {
             task.abort();
         }
         self.discovery.abort();
@@ -390,56 +391,6 @@ async fn listen(addr: &HostPort) -> Result<(TcpListener, SocketAddr), Error> {
     let listener = TcpListener::bind(&text).await.map_err(listen_error)?;
     let addr = listener.local_addr().map_err(listen_error)?;
     Ok((listener, addr))
-}
-
-/// Opens the destination, reads the checkpoint, and writes the drainer's entry with this position to the
-/// registry.
-async fn open_sink(context: &Context) -> Result<OpenSink, Error> {
-    let Context { settings, cluster, metrics, .. } = context;
-    let observer = Some(metrics.statement_observer());
-    let options = SinkOptions { observer, ..settings.sink_options(cluster.id, cluster.compares_bytes) };
-    let sink = match &settings.destination {
-        Output::Database(database) => Sink::open(database, options).await,
-        Output::Files(files) => Sink::open_files(files.clone()).await,
-        Output::Topic(topic) => {
-            Sink::open_topic(kafka::of_cluster(topic.as_ref().clone(), cluster.id), &options).await
-        }
-    };
-    let mut sink = sink.map_err(Error::DestinationUnavailable)?;
-    context.doubts.get_or_init(|| sink.doubts().clone());
-    let mut checkpoint = sink.checkpoint().await.map_err(Error::DestinationUnavailable)?;
-    match (checkpoint, settings.initial_commit_ts, &settings.destination) {
-        (Some(Checkpoint { commit_ts, .. }), Some(initial), _) => {
-            tracing::info!(checkpoint = %commit_ts, %initial, "initial-commit-ts is ignored, because there is a checkpoint");
-        }
-        (None, None, Output::Database(database)) => {
-            registrar::check_first_start(context).await?;
-            checkpoint = Box::pin(first_start::continue_restore(&mut sink, database, cluster.id)).await?;
-        }
-        _ => {}
-    }
-    checkpoint.inspect(|checkpoint| context.set_checkpoint(checkpoint.commit_ts));
-    context.take_ordered_skips().await?;
-    let relay = open_relay(context, checkpoint).await?;
-    // Register before looking for pumps. Then a pump that starts in between finds this drainer and notifies
-    // it.
-    registrar::publish(context).await.map_err(Error::cluster("write to the registry"))?;
-    Ok(OpenSink { sink, checkpoint, relay })
-}
-
-async fn open_relay(
-    context: &Context,
-    checkpoint: Option<Checkpoint>,
-) -> Result<Option<Blocking<relay::Writer>>, Error> {
-    let Some(options) = context.settings.relay.clone() else { return Ok(None) };
-    let start = relay::Start {
-        cluster: context.cluster.id,
-        compares_bytes: context.cluster.compares_bytes,
-        checkpoint,
-        initial_commit_ts: context.settings.initial_commit_ts,
-        now: context.cluster_now().await.map_err(Error::cluster("get a timestamp"))?.into(),
-    };
-    Ok(Some(run_blocking(move || relay::Writer::open(options, start)).await?.into()))
 }
 
 /// Repairs the destination from the relay log. Returns the reason why the drainer ends.

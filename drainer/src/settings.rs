@@ -7,7 +7,7 @@ use binlog_catalog::{TableFilter, UnknownDdlPolicy};
 use binlog_cli::{HostPort, HttpGuard, default_ip_address, normalize_pd_urls};
 use binlog_database::MySqlDestination;
 use binlog_formats::files::WriterOptions;
-use binlog_sink::{LoopbackMarks, RecycleBin, SinkOptions};
+use binlog_sink::{ChangeFilter, LoopbackMarks, RecycleBin, SinkOptions};
 use binlog_types::{ClusterId, CommitTs, NodeId, SystemClock, TlsConfig, capped_seconds, parse_retention};
 use jiff::tz::TimeZone;
 
@@ -15,7 +15,10 @@ use crate::destination::{self, Output};
 use crate::error::refuse;
 use crate::event_filter::EventFilterSettings;
 use crate::event_rules::EventRules;
+use crate::name::Name;
 use crate::reader_state::AcceptSettings;
+use crate::routes::Routes;
+use crate::source_settings::SourceSettings;
 use crate::{Config, Error, Relay, Syncer, TableName};
 
 const DEFAULT_PORT: u16 = 8249;
@@ -34,6 +37,10 @@ pub(crate) struct Settings {
     pub(crate) cluster_dir: Option<PathBuf>,
     /// Where to start without a checkpoint. None: now.
     pub(crate) initial_commit_ts: Option<CommitTs>,
+    /// Whether the user has left the start open, so that it may be the end of a restore.
+    pub(crate) follows_restore: bool,
+    pub(crate) source: Option<SourceSettings>,
+    pub(crate) routes: Routes,
     pub(crate) synced_after: Duration,
     pub(crate) memory_budget: usize,
     pub(crate) destination: Output,
@@ -77,8 +84,27 @@ impl Settings {
             late_rows: false,
             recycle_bin: self.recycle_bin.clone(),
             source_compares_bytes,
-            change_filter: Some(std::sync::Arc::new(self.event_filter.event_rules.clone())),
+            change_filter: Some(std::sync::Arc::new(RoutedRules(
+                self.event_filter.event_rules.clone(),
+                self.routes.clone(),
+            ))),
+            expects_repairs: self.source.is_some(),
         }
+    }
+
+    pub(crate) fn copies_first(&self) -> bool {
+        self.source.as_ref().is_some_and(|source| source.copy)
+    }
+}
+
+/// The event rules for a sink, which knows tables by their names in the destination.
+#[derive(Debug)]
+struct RoutedRules(EventRules, Routes);
+
+impl ChangeFilter for RoutedRules {
+    fn leaves_out_changes(&self, database: &str, table: &str) -> bool {
+        let source = (!self.0.is_empty()).then(|| self.1.source(&Name::new(database, table)));
+        source.is_some_and(|source| self.0.leaves_out_changes(&source.database, &source.table))
     }
 }
 
@@ -119,8 +145,8 @@ impl Config {
         };
         let cluster_dir = (!self.cluster_dir.is_empty()).then(|| PathBuf::from(&self.cluster_dir));
         let initial_commit_ts = match self.initial_commit_ts {
-            -1 => None,
-            ts => Some(CommitTs::new(non_negative("initial-commit-ts", ts)?)),
+            None | Some(-1) => None,
+            Some(ts) => Some(CommitTs::new(non_negative("initial-commit-ts", ts)?)),
         };
         let syncer = &self.syncer;
         let is_parallel = syncer.disable_dispatch.map(|d| !d).or(syncer.enable_dispatch).unwrap_or(true);
@@ -143,6 +169,9 @@ impl Config {
             },
             cluster_dir,
             initial_commit_ts,
+            follows_restore: self.initial_commit_ts.is_none(),
+            source: SourceSettings::parse(self, &env)?,
+            routes: Routes::parse(&syncer.route)?,
             synced_after: capped_seconds(
                 non_negative("synced-check-time", self.synced_check_time)?.saturating_mul(60),
             ),
@@ -202,6 +231,10 @@ impl Config {
         destination::check_type(&syncer.db_type)?;
         let is_mysql = matches!(syncer.db_type.as_str(), "mysql" | "tidb");
         let unsupported = [
+            (
+                "syncer.route with this db-type",
+                !syncer.route.is_empty() && !is_mysql && syncer.db_type != "sqlite",
+            ),
             ("syncer.relay.log-dir with this db-type", !syncer.relay.log_dir.is_empty() && !is_mysql),
             ("syncer.loopback-control with this db-type", syncer.loopback_control && !is_mysql),
             ("syncer.to.sync-mode = 2 with this db-type", to.sync_mode == 2 && !is_mysql),

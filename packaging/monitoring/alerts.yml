@@ -135,8 +135,21 @@ groups:
             {{ $value }} tables of drainer {{ $labels.node_id }} of cluster {{ $labels.cluster_id }} may differ from the
             source.
           description: >-
-            http://DRAINER/ names the tables and the reasons. Copy each table from the source again, and run binlogctl
-            trust.
+            http://DRAINER/ names the tables and the reasons. Run binlogctl copy-table for each, or make it equal
+            yourself and run binlogctl trust.
+
+      - alert: BinlogTableNotProven
+        expr: |
+          max by (cluster_id, node_id, table) (binlog_drainer_table_equal_timestamp_seconds)
+          < on (cluster_id, node_id) group_left ()
+          time() - 2 * max by (cluster_id, node_id) (binlog_drainer_compare_interval_seconds)
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: >-
+            Table {{ $labels.table }} of drainer {{ $labels.node_id }} of cluster {{ $labels.cluster_id }}
+            {{ if $value }}is only equal as of {{ $value | humanizeTimestamp }}{{ else }}was never equal{{ end }}.
+          description: binlogctl compare says how it differs, or why it cannot be compared.
 
       # The room must shrink in two periods in a row, so one large file does not count. The lowest value of each hour is
       # compared, because GC frees space once an hour. The shorter periods find a disk that ends within two hours.

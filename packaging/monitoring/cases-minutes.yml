@@ -157,6 +157,22 @@ tests:
         expr: group by (node_id) (ALERTS{alertname="BinlogTableInDoubt",alertstate="firing"})
         exp_samples: []
 
+  - name: a table that misses two comparisons is not proven
+    interval: 1m
+    input_series:
+      - series: 'binlog_drainer_compare_interval_seconds{cluster_id="1",node_id="a"}'
+        values: 600x100
+      - series: 'binlog_drainer_table_equal_timestamp_seconds{cluster_id="1",node_id="a",table="d.old"}'
+        values: 60x100
+      - series: 'binlog_drainer_table_equal_timestamp_seconds{cluster_id="1",node_id="a",table="d.fresh"}'
+        values: 0+60x100
+      - series: 'binlog_drainer_table_equal_timestamp_seconds{cluster_id="1",node_id="no-schedule",table="d.t"}'
+        values: 60x100
+    promql_expr_test:
+      - eval_time: 90m
+        expr: group by (table) (ALERTS{alertname="BinlogTableNotProven",alertstate="firing"})
+        exp_samples: [{ labels: '{table="d.old"}', value: 1 }]
+
   - name: an accident is one alert, at once and until it is undone
     interval: 1m
     input_series:

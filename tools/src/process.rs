@@ -85,6 +85,7 @@ pub fn binlogctl(mut args: Vec<OsString>) -> ExitCode {
     }
     match runtime.block_on(ctl::run(&config, &SystemClock::handle())) {
         Ok(()) => ExitCode::SUCCESS,
+        Err(error) if error.is::<ctl::tables::Differs>() => ExitCode::from(3),
         Err(error) => {
             tracing::error!(target: "fatal", command = config.command(), error = error_text(&error), "fail to execute command");
             ExitCode::FAILURE

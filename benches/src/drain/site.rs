@@ -177,7 +177,7 @@ impl Site {
             node_id: "drainer".to_owned(),
             cluster_dir: text(&self.cluster_dir()),
             data_dir: text(&self.dir.path().join("drainer")),
-            initial_commit_ts: 0,
+            initial_commit_ts: Some(0),
             ..binlog_drainer::Config::default()
         };
         config.syncer.worker_count = CONNECTIONS as i64;

@@ -6,6 +6,8 @@ use serde::Deserialize;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub struct TidbServer {
+    /// A UUID that it draws at each start.
+    pub ddl_id: String,
     /// The name or the IP address at which others reach it.
     pub ip: String,
     /// The port for SQL.

@@ -94,6 +94,11 @@ fn classify_mysql_code(code: u32, message: &str) -> ErrorClass {
     }
 }
 
+/// Whether a server has no room for more rows.
+pub fn is_full(error: &sqlx::Error) -> bool {
+    matches!(server_code(error), Some(1021 | 1114)) || is_about_full_disk(&error.to_string())
+}
+
 fn is_about_full_disk(message: &str) -> bool {
     ["No space left on device", "Disk quota exceeded", "No more room in"]
         .iter()

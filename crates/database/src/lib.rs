@@ -14,6 +14,7 @@ pub mod describe;
 mod destination;
 mod error;
 pub mod error_class;
+mod grants;
 mod kind;
 pub mod literal;
 mod lock;
@@ -28,6 +29,7 @@ pub mod writer;
 
 pub use destination::{Destination, MySqlDestination};
 pub use error::{Error, shorten_sql};
+pub use grants::Grants;
 pub use kind::{DbKind, VERSION};
 pub use lock::{MAX_IDLE_SECONDS, lock_file};
 pub use own_table::OwnTable;

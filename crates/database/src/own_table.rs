@@ -3,8 +3,6 @@
 //! Released versions have created these tables, so their names and columns must stay.
 
 use crate::error::Error;
-use crate::literal;
-use crate::names::backtick;
 use crate::session::Session;
 
 /// A table of our own. Each function retries while the server is unavailable, so none may depend on running once.
@@ -61,14 +59,7 @@ impl<'a> OwnTable<'a> {
         }
         let mut sql = format!("CREATE TABLE IF NOT EXISTS {} ({})", self.quoted(session), self.columns);
         if !session.is_sqlite() {
-            let schema = literal::text(self.schema);
-            let count =
-                format!("SELECT COUNT(*) FROM information_schema.schemata WHERE schema_name = {schema}");
-            if session.fetch_number(&count).await? == 0 {
-                let create =
-                    format!("CREATE DATABASE IF NOT EXISTS {} CHARACTER SET utf8mb4", backtick(self.schema));
-                session.execute_with_retry(&create).await?;
-            }
+            session.create_database(self.schema).await?;
             sql = format!("{sql} {}", self.options);
         }
         session.execute_with_retry(&sql).await.map(drop)

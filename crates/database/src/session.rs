@@ -73,6 +73,7 @@ impl Session {
                 let settings = SqliteConnectOptions::new()
                     .filename(path)
                     .create_if_missing(true)
+                    .foreign_keys(false)
                     .busy_timeout(Duration::from_secs(30))
                     .disable_statement_logging();
                 let connect_error =
@@ -154,6 +155,41 @@ impl Session {
             Backend::MySql(connection) => connection.execute(sql).await.map_err(Error::in_statement(sql)),
             Backend::Sqlite(_) => self.execute(sql).await,
         }
+    }
+
+    /// Writes rows of a table once, as a sink does: a server may change a value that it cannot store. Returns its warning.
+    pub async fn write_rows(
+        &mut self,
+        schema: &str,
+        table: &str,
+        sql: String,
+    ) -> Result<Option<String>, Error> {
+        let Backend::MySql(connection) = &mut self.backend else {
+            return self.execute(&sql).await.map(|_| None);
+        };
+        let sql = Arc::new(sql);
+        connection.execute_search(&sql).await.map_err(Error::in_statement(&sql))?;
+        Ok(connection.take_changed_value(schema, table).await)
+    }
+
+    /// Creates a database, unless it exists. Does nothing for SQLite.
+    pub async fn create_database(&mut self, name: &str) -> Result<(), Error> {
+        // Ask first: the account may lack the CREATE privilege, which even `IF NOT EXISTS` needs.
+        let count = format!(
+            "SELECT COUNT(*) FROM information_schema.schemata WHERE schema_name = {}",
+            literal::text(name)
+        );
+        if !self.is_sqlite() && self.fetch_number(&count).await? == 0 {
+            let create = format!("CREATE DATABASE IF NOT EXISTS {} CHARACTER SET utf8mb4", backtick(name));
+            self.execute_with_retry(&create).await?;
+        }
+        Ok(())
+    }
+
+    /// Whether a table has a row.
+    pub async fn has_rows(&mut self, schema: &str, table: &str) -> Result<bool, Error> {
+        let sql = format!("SELECT 1 FROM {} LIMIT 1", self.quoted_table_name(schema, table));
+        Ok(!self.fetch_texts(&sql).await?.is_empty())
     }
 
     /// Runs a query. Returns its rows, with all values as text. `None` is NULL.

@@ -15,8 +15,10 @@ mod node_page;
 pub mod page;
 mod report;
 mod sample;
+mod table_report;
 
 pub use crate::page::assets;
 pub use disk::{Disk, FreeSpace};
 pub use report::{DrainerReport, GapList, Peer, PumpReport, Report, Role, Source, StoreReport};
 pub use sample::Sample;
+pub use table_report::TableReport;

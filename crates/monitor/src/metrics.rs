@@ -46,6 +46,26 @@ impl Report {
             let tables: BTreeSet<String> = drainer.doubts.iter().map(Doubt::name).collect();
             let family = gauges.family("binlog_drainer_tables_in_doubt", help, &["kind", "node_id"])?;
             family.with_label_values(&["drainer", self.id.as_str()]).set(tables.len() as f64);
+            let help = "When the table was last found equal to the source. 0: a comparison has ended, but not with that.";
+            let family = gauges.family(
+                "binlog_drainer_table_equal_timestamp_seconds",
+                help,
+                &["kind", "node_id", "table"],
+            )?;
+            for table in &drainer.tables {
+                let has_failed = table.differs_as_of.is_some() || table.problem.is_some();
+                if let Some(time) = table.equal_as_of.map(seconds).or(has_failed.then_some(0.0)) {
+                    family.with_label_values(&["drainer", self.id.as_str(), &table.table]).set(time);
+                }
+            }
+            if let Some(every) = drainer.compare_every {
+                let family = gauges.family(
+                    "binlog_drainer_compare_interval_seconds",
+                    "The value of -compare-every.",
+                    &["kind", "node_id"],
+                )?;
+                family.with_label_values(&["drainer", self.id.as_str()]).set(every.as_secs_f64());
+            }
         }
         TextEncoder::new().encode_to_string(&gauges.registry.gather())
     }

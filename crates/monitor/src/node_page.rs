@@ -106,6 +106,17 @@ impl Report {
                     }
                 }
             }
+            @if !drainer.tables.is_empty() {
+                h2 { "Copies and comparisons" }
+                table {
+                    tr { th { "Table" } th { "Result" } th { "Now" } }
+                    @for table in &drainer.tables {
+                        @let waits = (table.awaits_copy || table.awaits_comparison.is_some()).then_some("waits for its turn");
+                        @let now = table.activity.as_deref().or(waits).or(table.problem.as_deref()).unwrap_or_default();
+                        tr { td { (table.table) } td { (table.result()) } td { (now) } }
+                    }
+                }
+            }
             (gap_table("Accepted gaps", &drainer.gaps))
             h2 { "Pumps" }
             @if drainer.sources.is_empty() { p.dim { "None." } } @else {

@@ -118,6 +118,10 @@ pub struct DrainerReport {
     pub skips: usize,
     /// The tables of its destination that may differ from the source.
     pub doubts: Vec<binlog_types::Doubt>,
+    /// The tables that it has copied or compared, or is going to.
+    pub tables: Vec<crate::TableReport>,
+    /// How often it compares all tables.
+    pub compare_every: Option<Duration>,
 }
 
 /// A pump, as a drainer sees it.

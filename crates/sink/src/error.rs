@@ -256,17 +256,3 @@ impl Error {
         Error::Statement { location: location.clone(), statement: shorten_sql(sql), source }
     }
 }
-
-/// Returns [`Error::RowNotFound`], unless the destination has the expected number of copies of a row.
-pub(crate) fn check_copies(
-    location: &ErrorLocation,
-    action: &'static str,
-    (expected, found): (u64, u64),
-    sql: &str,
-) -> Result<(), Error> {
-    if found == expected {
-        return Ok(());
-    }
-    let (location, statement) = (location.clone(), shorten_sql(sql));
-    Err(Error::RowNotFound { location, action, expected, found, statement })
-}

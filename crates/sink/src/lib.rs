@@ -22,6 +22,7 @@
 //! A job waits only for earlier jobs that share a conflict key or a table with it. Jobs for keyless tables run
 //! serially. Events from different calls of [`Sink::submit`] may be applied at the same time.
 
+pub mod bulk;
 mod checkpoint;
 mod ddl;
 mod dml;

@@ -54,6 +54,8 @@ pub struct SinkOptions {
     pub source_compares_bytes: bool,
     /// Tells which tables get only some of their changes (MySQL).
     pub change_filter: Option<Arc<dyn ChangeFilter>>,
+    /// The caller copies tables in doubt again. So rows that the destination lacks make a doubt, and no error.
+    pub expects_repairs: bool,
 }
 
 /// Knows the tables of which the caller leaves out inserts, updates or deletes on purpose.
@@ -85,6 +87,7 @@ impl Default for SinkOptions {
             recycle_bin: RecycleBin::Off,
             source_compares_bytes: false,
             change_filter: None,
+            expects_repairs: false,
         }
     }
 }

@@ -54,13 +54,13 @@ impl Sink {
                 options.cluster_id,
             )
         });
-        let doubts = Doubts::default();
+        let doubts = Doubts::new(options.expects_repairs);
         let backend = match destination {
             Destination::MySql(server) => {
                 Backend::MySql(Box::new(Box::pin(MySqlSink::open(server, options, doubts.clone())).await?))
             }
             Destination::Sqlite(path) => {
-                let sink = Box::pin(SqliteSink::open(path, options)).await?;
+                let sink = Box::pin(SqliteSink::open(path, options, doubts.clone())).await?;
                 Backend::Sqlite(Box::new(SqliteActor::spawn(sink)))
             }
         };
@@ -224,6 +224,12 @@ impl Sink {
     ) -> Result<Ticket, Error> {
         let as_ddl = |event: &Event| if let Event::Ddl(ddl) = event { Some(ddl.clone()) } else { None };
         let ddls: Vec<Ddl> = events.iter().filter_map(as_ddl).collect();
+        if self.doubts.expects_repairs() {
+            let kind = self.destination_kind();
+            ddls.iter()
+                .flat_map(|ddl| crate::ddl::unknown_rows(ddl, kind))
+                .for_each(|doubt| self.doubts.add(doubt));
+        }
         let ticket = match &mut self.backend {
             Backend::MySql(sink) => sink.submit(events).await,
             Backend::Sqlite(sink) => sink.submit(events).await,

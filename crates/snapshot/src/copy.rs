@@ -4,18 +4,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_catalog::sql::backtick;
-use binlog_catalog::{
-    ChangeKind, Chunk, Ddl, Event, Row, RowChange, SchemaChange, Table, TableRef, Transaction,
-};
+use binlog_catalog::{ChangeKind, Chunk, Event, Row, RowChange, SchemaChange, Table, TableRef, Transaction};
 use binlog_changes::codec::row_size;
 use binlog_cli::time_left;
 use binlog_database::{Destination, Session, StatementOutcome};
-use binlog_sink::{Error as SinkError, GuardedChange, Sink, SinkOptions, SinkQueue};
-use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, TableId};
+use binlog_sink::{GuardedChange, Sink, SinkOptions, SinkQueue};
+use binlog_types::{CommitTs, SchemaVersion, StartTs, TableId};
 use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
 
-use crate::definition::copy_statement;
+use crate::definition::{copy_statement, ddl_of};
 use crate::error::Error;
 use crate::new_name::NewName;
 use crate::reader::SnapshotReader;
@@ -63,10 +61,6 @@ pub struct CopyWriter {
     expected_rows: u64,
 }
 
-fn destination_error(source: impl Into<SinkError>) -> Error {
-    Error::CopyFailed { source: source.into() }
-}
-
 fn copy_schema(target: &CopyTarget<'_>, source: &SourceTable) -> Arc<str> {
     let schema = &source.definition.schema;
     (target.new_name)(schema).unwrap_or_else(|| Arc::clone(schema))
@@ -81,13 +75,13 @@ pub async fn copy_names(target: &CopyTarget<'_>, tables: &[SourceTable]) -> Resu
     let is_new_file = matches!(target.destination, Destination::Sqlite(path) if !path.exists());
     let mut session = match is_new_file {
         true => None,
-        false => Some(Session::open(target.destination).await.map_err(destination_error)?),
+        false => Some(Session::open(target.destination).await.map_err(Error::copy)?),
     };
     let mut names = Vec::new();
     for source in tables {
         let (schema, table) = (&copy_schema(target, source), &source.definition.table.name);
         if let Some(session) = &mut session
-            && session.has_table(schema, table).await.map_err(destination_error)?
+            && session.has_table(schema, table).await.map_err(Error::copy)?
         {
             return Err(Error::CopyExists { table: format!("{schema}.{table}") });
         }
@@ -103,7 +97,7 @@ impl CopyWriter {
     /// Creates the empty copies. First drops any incomplete copies left by an interrupted run.
     pub async fn start(target: &CopyTarget<'_>, tables: &[SourceTable]) -> Result<Self, Error> {
         let destination = target.destination;
-        let mut session = Session::open(destination).await.map_err(destination_error)?;
+        let mut session = Session::open(destination).await.map_err(Error::copy)?;
         let mut copies = Vec::new();
         for (number, source) in (1..).zip(tables) {
             let definition = &source.definition;
@@ -114,7 +108,7 @@ impl CopyWriter {
             };
             let name = &definition.table.name;
             // Check again under the lock: another run may have created the table since `copy_names`.
-            if session.has_table(schema, name).await.map_err(destination_error)? {
+            if session.has_table(schema, name).await.map_err(Error::copy)? {
                 return Err(Error::CopyExists { table: format!("{schema}.{name}") });
             }
             let incomplete = with_name(incomplete_name(name));
@@ -139,7 +133,7 @@ impl CopyWriter {
             keep_checkpoint: false,
             ..SinkOptions::default()
         };
-        let sink = Sink::open(destination, options).await.map_err(destination_error)?;
+        let sink = Sink::open(destination, options).await.map_err(Error::copy)?;
         let now = Instant::now();
         let mut writer = CopyWriter {
             session,
@@ -229,7 +223,7 @@ impl CopyWriter {
         for TableCopy { incomplete, complete, rows, .. } in &self.copies {
             let name = self.session.quoted_table_name(&incomplete.schema, &incomplete.table.name);
             let sql = format!("SELECT COUNT(*) FROM {name}");
-            let found = self.session.fetch_number(&sql).await.map_err(destination_error)?;
+            let found = self.session.fetch_number(&sql).await.map_err(Error::copy)?;
             if found != *rows {
                 let table = format!("{}.{}", complete.schema, complete.table.name);
                 return Err(Error::CopyIncomplete { table, expected: *rows, found });
@@ -245,7 +239,7 @@ impl CopyWriter {
         } else {
             self.rename_all().await?;
         }
-        self.queue.sink.close().await.map_err(destination_error)?;
+        self.queue.sink.close().await.map_err(Error::copy)?;
         self.session.close().await;
         Ok(self.copies.into_iter().map(|copy| copy.rows).collect())
     }
@@ -296,8 +290,8 @@ impl CopyWriter {
             chunk: Chunk::WHOLE,
             changes,
         });
-        self.queue.wait_for_room().await.map_err(destination_error)?;
-        self.queue.submit(vec![event], commit_ts, ()).await.map_err(destination_error)?;
+        self.queue.wait_for_room().await.map_err(Error::copy)?;
+        self.queue.submit(vec![event], commit_ts, ()).await.map_err(Error::copy)?;
         if self.logged_at.elapsed() >= LOG_INTERVAL {
             self.logged_at = Instant::now();
             self.log_progress();
@@ -320,31 +314,18 @@ impl CopyWriter {
     /// Waits until all rows so far are durable.
     pub async fn finish_rows(&mut self) -> Result<(), Error> {
         self.submit().await?;
-        self.queue.wait_until(0).await.map(drop).map_err(destination_error)
+        self.queue.wait_until(0).await.map(drop).map_err(Error::copy)
     }
 
     async fn apply_ddl(&mut self, changes: Vec<SchemaChange>) -> Result<(), Error> {
-        let commit_ts = self.take_commit_ts();
-        let ddl = Ddl {
-            start_ts: StartTs::new(commit_ts.raw()),
-            commit_ts,
-            job_id: JobId(1),
-            job_type: 0,
-            schema: String::new(),
-            schema_version: SchemaVersion(1),
-            query: "reparo restore -live".to_owned(),
-            user_query: String::new(),
-            zone: None,
-            changes,
-            early_index_drop: false,
-        };
-        self.queue.sink.apply(vec![Event::Ddl(ddl)]).await.map_err(destination_error)
+        let ddl = ddl_of(self.take_commit_ts(), changes);
+        self.queue.sink.apply(vec![Event::Ddl(ddl)]).await.map_err(Error::copy)
     }
 }
 
 /// Runs a DDL in the destination.
 async fn execute(session: &mut Session, sql: &str) -> Result<(), Error> {
-    match session.execute_ddl(None, sql, false).await.map_err(destination_error)? {
+    match session.execute_ddl(None, sql, false).await.map_err(Error::copy)? {
         StatementOutcome::Done => Ok(()),
         StatementOutcome::AlreadyDone(why)
         | StatementOutcome::Unsupported(why)

@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use binlog_database::error_class::server_code;
+
 /// An error of this crate.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the message of a variant says what its fields are")]
@@ -69,6 +71,25 @@ pub enum Error {
 }
 
 impl Error {
+    /// The error of a server, or of the connection to it.
+    pub fn cause(&self) -> Option<&sqlx::Error> {
+        match self {
+            Error::Live(binlog_sink::Error::Database(error))
+            | Error::CopyFailed { source: binlog_sink::Error::Database(error) } => Some(error.cause()),
+            _ => None,
+        }
+    }
+
+    /// Whether TiKV's GC has passed the snapshot, before or during a statement.
+    pub fn is_too_old(&self) -> bool {
+        matches!(self, Error::BackupTooOld { .. })
+            || matches!(self.cause().and_then(server_code), Some(8055 | 9006))
+    }
+
+    pub(crate) fn copy(source: impl Into<binlog_sink::Error>) -> Self {
+        Error::CopyFailed { source: source.into() }
+    }
+
     pub(crate) fn live(source: binlog_database::Error) -> Self {
         Error::Live(source.into())
     }

@@ -1,9 +1,9 @@
-//! Holds back TiKV's garbage collection while reparo reads a snapshot.
+//! Holds back TiKV's garbage collection while a program reads a snapshot.
 
 use std::time::Duration;
 
 use binlog_cluster::PdClient;
-use binlog_types::TlsConfig;
+use binlog_types::{TlsConfig, Ts};
 use tokio::task::JoinHandle;
 
 use crate::reader::SnapshotReader;
@@ -43,15 +43,30 @@ impl KeptVersions {
         }
         let service = format!("reparo-{}", std::process::id());
         let pd = tokio::time::timeout(PD_TIMEOUT, PdClient::connect(pd_urls, tls)).await.ok()?.ok()?;
-        pd.keep_old_versions(&service, KEEP_FOR).await.ok()?;
-        Some(tokio::spawn(async move {
+        Self::since(pd, service, Ts::ZERO, KEEP_FOR).await.ok()?.0.renewal.take()
+    }
+
+    /// Keeps the versions from `wanted` on, until `ttl` after the last renewal. This replaces an earlier hold of
+    /// `service`. Also returns the oldest moment that is kept, which is later than `wanted` if GC has passed that.
+    ///
+    /// # Errors
+    /// If PD does not answer.
+    pub async fn since(
+        pd: PdClient,
+        service: String,
+        wanted: Ts,
+        ttl: Duration,
+    ) -> Result<(Self, Ts), binlog_cluster::Error> {
+        let kept = pd.keep_versions_from(&service, ttl, wanted).await?;
+        let renewal = tokio::spawn(async move {
             loop {
                 tokio::time::sleep(RENEW_INTERVAL).await;
-                if let Err(error) = pd.keep_old_versions(&service, KEEP_FOR).await {
+                if let Err(error) = pd.keep_versions_from(&service, ttl, wanted).await {
                     tracing::warn!(%error, "cannot ask PD to keep old versions of rows any longer");
                 }
             }
-        }))
+        });
+        Ok((KeptVersions { renewal: Some(renewal) }, kept))
     }
 }
 

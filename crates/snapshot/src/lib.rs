@@ -6,24 +6,37 @@
 //! - [`Dump`] writes a snapshot into a full backup.
 //! - [`Load`] loads a full backup into a server.
 //! - [`CopyWriter`] writes tables of a snapshot into a database.
+//! - [`Fill`] fills the tables of a replica, and continues after a crash. [`Swap`] puts a copy in the place of a table.
+//! - [`Comparison`] finds the rows in which a replica differs from a snapshot.
 
+mod batch;
+mod compare;
 mod copy;
 mod definition;
 mod dump;
 mod error;
+mod fill;
 mod kept_versions;
 mod load;
 mod moment;
 mod new_name;
 mod reader;
 mod source_table;
+mod swap;
+mod table_pair;
+mod text_rows;
 
+pub use compare::{Comparison, Side};
 pub use copy::{CopyTarget, CopyWriter, copy_names};
+pub use definition::{copy_statement, ddl_of, next_auto_increment};
 pub use dump::{BackedUpTable, BackupDirectory, Dump, FileChecksum};
 pub use error::Error;
+pub use fill::Fill;
 pub use kept_versions::KeptVersions;
 pub use load::{LOAD_TABLES, Load, LoadRow, LoadTable, SCHEMA, SelectedBackup};
 pub use moment::read_before_drops;
 pub use new_name::NewName;
 pub use reader::{SnapshotReader, SnapshotRows, TableSize};
 pub use source_table::SourceTable;
+pub use swap::{Swap, SwapOutcome};
+pub use table_pair::TablePair;

@@ -2,21 +2,17 @@
 //!
 //! [`SnapshotReader`] offers no way to run arbitrary SQL. In addition, the server rejects writes in its session.
 
-use binlog_catalog::{Row, TableRef, Value, tp};
-use binlog_database::error_class::server_code;
+use binlog_catalog::{Row, TableRef, Value};
 use binlog_database::names::{backtick, mysql_table};
 use binlog_database::{DbKind, MySqlDestination, describe, literal, opening};
 use binlog_sink::{RowPattern, row_counts};
 use binlog_types::CommitTs;
-use futures::StreamExt as _;
-use futures::stream::BoxStream;
 use sqlx::mysql::{MySqlConnection, MySqlRow};
 use sqlx::{AssertSqlSafe, Connection as _, Row as _};
 
 use crate::error::Error;
+use crate::text_rows::{TextRows, parse_row, select_list, text};
 
-/// Errors of TiDB: the snapshot is older than the safe point of GC, or GC passed it while the statement ran.
-const TOO_OLD: [u32; 2] = [8055, 9006];
 /// The session's `wait_timeout` and `net_write_timeout`. Set to the server's maximum, because this program may be busy
 /// with other work between reads.
 const MAX_TIMEOUT_SECONDS: u32 = 31_536_000;
@@ -64,6 +60,18 @@ impl SnapshotReader {
         Ok(reader)
     }
 
+    /// Connects to TiDB, and pins all reads to `position`.
+    ///
+    /// # Errors
+    /// As [`SnapshotReader::connect`], and if GC has passed `position`.
+    pub async fn connect_at(server: &MySqlDestination, position: CommitTs) -> Result<Self, Error> {
+        let mut reader = Self::connect(server).await?;
+        let is_pinned = reader.read_at(position).await?;
+        is_pinned
+            .then_some(reader)
+            .ok_or_else(|| Error::BackupTooOld { time: binlog_types::local_time(position.ts()) })
+    }
+
     /// Whether the server is TiDB.
     pub fn is_tidb(&self) -> bool {
         self.kind == DbKind::TiDb
@@ -89,11 +97,7 @@ impl SnapshotReader {
                 self.position = Some(position);
                 Ok(true)
             }
-            Err(Error::Live(binlog_sink::Error::Database(error)))
-                if server_code(error.cause()).is_some_and(|code| TOO_OLD.contains(&code)) =>
-            {
-                Ok(false)
-            }
+            Err(error) if error.is_too_old() => Ok(false),
             Err(error) => Err(error),
         }
     }
@@ -268,6 +272,23 @@ impl SnapshotReader {
         self.cluster_texts(sql).await.first()?.parse().ok()
     }
 
+    /// Returns the UUIDs of the cluster's running TiDB servers. Empty: the server is not TiDB, or does not report them.
+    pub async fn server_ids(&mut self) -> Vec<String> {
+        self.cluster_texts("SELECT DDL_ID FROM information_schema.TIDB_SERVERS_INFO").await
+    }
+
+    /// Returns the first value of a sequence that no TiDB server has reserved.
+    ///
+    /// # Errors
+    /// If there is no such sequence.
+    pub async fn next_of_sequence(&mut self, schema: &str, name: &str) -> Result<Option<i64>, Error> {
+        let rows = self.fetch(&format!("SHOW TABLE {} NEXT_ROW_ID", mysql_table(schema, name))).await?;
+        Ok(rows.iter().find_map(|row| match row.as_slice() {
+            [.., Some(next), Some(kind)] if kind == "SEQUENCE" => next.parse().ok(),
+            _ => None,
+        }))
+    }
+
     async fn cluster_texts(&mut self, sql: &str) -> Vec<String> {
         if !self.is_tidb() {
             return Vec::new();
@@ -285,16 +306,14 @@ impl SnapshotReader {
     pub fn rows(&mut self, table: &TableRef) -> SnapshotRows<'_> {
         let writable = table.table.columns.iter().enumerate().filter(|(_, column)| column.is_writable());
         let columns: Vec<usize> = writable.map(|(offset, _)| offset).collect();
-        let names = columns.iter().filter_map(|offset| table.table.columns.get(*offset)).map(|column| {
-            let name = backtick(&column.name);
-            // Widen FLOAT to DOUBLE, because servers round a FLOAT when they send it as text.
-            if column.ty.tp == tp::FLOAT { format!("({name} + 0E0)") } else { name }
-        });
-        let names: Vec<String> = names.collect();
-        let statement =
-            format!("SELECT {} FROM {}", names.join(", "), mysql_table(&table.schema, &table.table.name));
-        let stream = sqlx::raw_sql(AssertSqlSafe(statement.clone())).fetch(&mut self.connection);
-        SnapshotRows { stream, columns, table: table.clone(), statement }
+        let name = mysql_table(&table.schema, &table.table.name);
+        let rows =
+            self.stream(format!("SELECT {} FROM {name}", select_list(&table.table, &columns).join(", ")));
+        SnapshotRows { rows, columns, table: table.clone() }
+    }
+
+    pub(crate) fn stream(&mut self, statement: String) -> TextRows<'_> {
+        TextRows::new(&mut self.connection, statement)
     }
 
     async fn run(&mut self, sql: &str) -> Result<(), Error> {
@@ -325,11 +344,10 @@ fn first_text(rows: Vec<Vec<Option<String>>>) -> Option<String> {
 
 /// The rows of a table.
 pub struct SnapshotRows<'a> {
-    stream: BoxStream<'a, sqlx::Result<MySqlRow>>,
+    rows: TextRows<'a>,
     /// Positions of the columns that are read.
     columns: Vec<usize>,
     table: TableRef,
-    statement: String,
 }
 
 impl SnapshotRows<'_> {
@@ -343,10 +361,9 @@ impl SnapshotRows<'_> {
     /// # Errors
     /// If the connection is lost, or TiDB deletes old versions that the snapshot needs.
     pub async fn next_texts(&mut self) -> Result<Option<Vec<Option<Vec<u8>>>>, Error> {
-        let Some(row) = self.stream.next().await else { return Ok(None) };
         let texts =
-            row.and_then(|row| (0..self.columns.len()).map(|index| row.try_get_unchecked(index)).collect());
-        texts.map(Some).map_err(with_statement(&self.statement))
+            |row| (0..self.columns.len()).map(|index| text(&row, index).map(<[u8]>::to_vec)).collect();
+        Ok(self.rows.next().await?.map(texts))
     }
 
     /// Returns the next row, with one element for each column of the table. Generated columns have no value.
@@ -354,24 +371,11 @@ impl SnapshotRows<'_> {
     /// # Errors
     /// As [`SnapshotRows::next_texts`], and if a value does not fit its column's type.
     pub async fn next(&mut self) -> Result<Option<Row>, Error> {
-        let Some(texts) = self.next_texts().await? else { return Ok(None) };
-        let definition = &self.table.table;
-        let mut row: Row = vec![None; definition.columns.len()];
-        for (offset, text) in self.columns.iter().zip(texts) {
-            let (Some(column), Some(value)) = (definition.columns.get(*offset), row.get_mut(*offset)) else {
-                continue;
-            };
-            *value = Some(match text {
-                None => Value::Null,
-                Some(text) => Value::from_text(&text, column).map_err(|source| {
-                    Error::Live(binlog_sink::Error::UnreadableValue {
-                        table: format!("{}.{}", self.table.schema, definition.name),
-                        source: Box::new(source),
-                    })
-                })?,
-            });
-        }
-        Ok(Some(row))
+        self.rows
+            .next()
+            .await?
+            .map(|row| parse_row(&row, &self.table, &self.columns, Value::from_text))
+            .transpose()
     }
 }
 

@@ -25,6 +25,10 @@ pub enum DoubtCause {
     Skip,
     /// An operator has accepted a gap.
     Gap,
+    /// The source has rows that the destination never got, for example after FLASHBACK.
+    MissingRows,
+    /// A comparison has found a difference.
+    Differs,
     /// Any other cause, such as one that only a later version knows.
     #[serde(other)]
     Other,

@@ -14,7 +14,7 @@ async fn a_first_start_that_fails_is_taken_up_where_it_began() {
             .await
             .unwrap();
     workload.create_schema().await.unwrap();
-    let config = || Config { initial_commit_ts: -1, ..site.config() };
+    let config = || Config { initial_commit_ts: Some(-1), ..site.config() };
     // The tables are older than the position, and nobody has copied them into the destination.
     let drainer = site.run(config()).await;
     // The drainer chooses its position some time after its start.

@@ -105,7 +105,7 @@ async fn pumps_of_the_original_are_replicated_with_the_schema_from_tikv() {
             pd_urls: vec![cluster.url()],
             data_dir: dir.path().join("data").to_str().unwrap().to_owned(),
             compressor: "gzip".to_owned(),
-            initial_commit_ts: 0,
+            initial_commit_ts: Some(0),
             ..Config::default()
         };
         config.syncer.loopback_control = true;

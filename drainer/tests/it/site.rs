@@ -84,7 +84,7 @@ impl Site {
             cluster_dir: self.text("cluster"),
             data_dir: self.text("drainer"),
             detect_interval: 1,
-            initial_commit_ts: 0,
+            initial_commit_ts: Some(0),
             ..Config::default()
         };
         config.syncer.db_type = "sqlite".to_owned();
@@ -100,7 +100,7 @@ impl Site {
         // After a crash within this process, a task of the last drainer holds its name for a moment.
         let start = Instant::now();
         let drainer = loop {
-            match Drainer::start(config.clone()).await {
+            match Box::pin(Drainer::start(config.clone())).await {
                 Err(Error::ClusterUnavailable {
                     source: binlog_cluster::Error::NameInUse { .. }, ..
                 }) if start.elapsed() < Duration::from_secs(20) => {

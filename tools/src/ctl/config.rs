@@ -46,6 +46,8 @@ pub const PROGRAM: Program = Program {
         ),
         ("doctor", "Check the cluster, and say what to do. Exit code 1: warnings. 2: problems."),
         ("skip", "Let a drainer skip one transaction or DDL. A stopped one does so at its next start."),
+        ("compare", "Compare a drainer's tables with the source. Exit code 1: not possible. 3: they differ."),
+        ("copy-table", "Let a drainer copy a table from the source again."),
         ("trust", "Tell a drainer that a table in doubt equals the source again."),
         ("hold", "Keep all binlogs and TiKV's old versions for the time -for."),
         ("release", "End your hold."),
@@ -102,7 +104,8 @@ binlog_cli::settings! {
             force: bool = switch(),
             /// For skip: the transaction or DDL.
             commit_ts: String = text("COMMIT_TS"),
-            /// For trust: the table, as the doctor names it.
+            /// For trust: the table, as the doctor names it. For compare and copy-table: tables of the source,
+            /// with commas between them.
             table: String = text("DB.TABLE"),
             /// For hold: how long it lasts.
             hold_length as "for": String = text("DURATION").default("24h"),
@@ -123,8 +126,8 @@ binlog_cli::settings! {
             /// For encrypt: the password. `-`: read it from standard input, so that the list of processes
             /// does not show it.
             text: String = text("TEXT"),
-            /// For skip, trust, -force and doctor from another machine: the token in the node's
-            /// http-token-file.
+            /// For skip, trust, compare, copy-table, -force and doctor from another machine: the token in the
+            /// node's http-token-file.
             http_token_file: String = text("FILE"),
         }
         TLS => {

@@ -8,6 +8,7 @@ mod encrypt;
 mod hold;
 mod nodes;
 mod savepoint;
+pub(crate) mod tables;
 
 use anyhow::bail;
 use binlog_cluster::{NodeKind, PdClient, Registry};
@@ -35,9 +36,10 @@ pub async fn run(config: &Config, clock: &ClockHandle) -> anyhow::Result<()> {
             let pd = PdClient::connect(&config.urls().map_err(anyhow::Error::msg)?, &config.tls).await?;
             savepoint::generate(config, pd.ts().await?, clock)
         }
+        "compare" => tables::compare(&registry(config).await?, config).await,
         "encrypt" => encrypt::run(&config.text),
         "update-pump" | "update-drainer" | "pause-pump" | "pause-drainer" | "offline-pump"
-        | "offline-drainer" | "skip" | "trust" | "hold" | "release" => {
+        | "offline-drainer" | "skip" | "trust" | "copy-table" | "hold" | "release" => {
             if config.cmd == "hold" {
                 // Validate `-for` first, so that an invalid command does not reach the action log.
                 hold::length(config)?;
@@ -61,6 +63,7 @@ async fn change_cluster(registry: &Registry, config: &Config, clock: &ClockHandl
         "offline-drainer" => nodes::act(registry, NodeKind::Drainer, config, "close").await,
         "skip" => nodes::skip(registry, config).await,
         "trust" => nodes::trust(registry, config).await,
+        "copy-table" => tables::copy(registry, config).await,
         "hold" => hold::hold(registry, config, clock).await?.print(),
         "release" => hold::release(registry, config, clock).await?.print(),
         other => bail!("cmd {other} not supported"),

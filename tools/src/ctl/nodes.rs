@@ -58,7 +58,7 @@ fn describe(node: &NodeStatus) -> String {
     )
 }
 
-async fn find(registry: &Registry, kind: NodeKind, id: &str) -> anyhow::Result<NodeStatus> {
+pub(super) async fn find(registry: &Registry, kind: NodeKind, id: &str) -> anyhow::Result<NodeStatus> {
     let node_id = NodeId::new(id)?;
     let found = registry.get(kind, &node_id).await?;
     found.with_context(|| format!("key /tidb-binlog/v1/{}s/{id} in etcd not found", kind_name(kind)))
@@ -90,9 +90,11 @@ pub(super) async fn update(registry: &Registry, kind: NodeKind, config: &Config)
 }
 
 #[derive(Deserialize)]
-struct Answer {
-    message: String,
+pub(super) struct Answer {
+    pub(super) message: String,
     code: i64,
+    #[serde(default)]
+    pub(super) data: serde_json::Value,
 }
 
 /// Asks a node to pause or close. Fails if the node refuses. The original ignores the node's answer.
@@ -144,28 +146,42 @@ async fn refuses_connections(host: &str) -> bool {
 pub(super) async fn trust(registry: &Registry, config: &Config) -> anyhow::Result<()> {
     ensure!(config.table.contains('.'), "name the table as the doctor does: -table DB.TABLE");
     let node = find(registry, NodeKind::Drainer, &config.node_id).await?;
-    let name = binlog_cli::split_name(&config.table, '.').join(".");
-    let escaped: String = name.bytes().map(|byte| format!("%{byte:02X}")).collect();
-    let message = put(config, &node, &format!("/trust/{escaped}")).await?;
+    let message = put(config, &node, &table_path("trust", &config.table)).await?;
     tracing::info!(NodeID = %node.node_id, "{message}");
     Ok(())
 }
 
+/// The path of an endpoint that takes a table.
+pub(super) fn table_path(endpoint: &str, table: &str) -> String {
+    let name = binlog_cli::split_name(table, '.').join(".");
+    format!("/{endpoint}/{}", name.bytes().map(|byte| format!("%{byte:02X}")).collect::<String>())
+}
+
 /// Sends a request to a node, and returns its message.
 pub(super) async fn put(config: &Config, node: &NodeStatus, path: &str) -> anyhow::Result<String> {
+    Ok(request(config, node, Method::PUT, path).await?.message)
+}
+
+/// Sends a request to a node. Fails if the node refuses it.
+pub(super) async fn request(
+    config: &Config,
+    node: &NodeStatus,
+    method: Method,
+    path: &str,
+) -> anyhow::Result<Answer> {
     let url = format!("{}://{}{path}", config.tls.scheme(), node.host);
     let http = HttpClient { tls: config.tls.clone(), token: config.token()? };
-    let body = tokio::time::timeout(ANSWER_WITHIN, Box::pin(http.send(Method::PUT, &node.host, path)))
+    let body = tokio::time::timeout(ANSWER_WITHIN, Box::pin(http.send(method.clone(), &node.host, path)))
         .await
         .with_context(|| format!("{url} did not answer within {} s", ANSWER_WITHIN.as_secs()))?
-        .with_context(|| format!("PUT {url}"))?
+        .with_context(|| format!("{method} {url}"))?
         .body;
     let answer: Answer = serde_json::from_slice(&body)
         .with_context(|| format!("{url} sent an unexpected answer: {}", String::from_utf8_lossy(&body)))?;
     if answer.code != 200 {
         bail!("{} refused: {}", node.node_id, answer.message);
     }
-    Ok(answer.message)
+    Ok(answer)
 }
 
 #[cfg(test)]

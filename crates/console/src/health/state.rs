@@ -234,6 +234,11 @@ pub struct DrainerStatus {
     pub skips: Vec<IgnoredAny>,
     /// The tables of its destination that may differ from the source. A table appears once for each cause.
     pub tables_in_doubt: Vec<TableInDoubt>,
+    /// The tables that it has copied or compared.
+    pub tables: Vec<binlog_monitor::TableReport>,
+    /// Its checkpoint. During a copy, the registry has the copy's snapshot instead.
+    #[serde(rename = "LastTS")]
+    pub checkpoint: CommitTs,
 }
 
 /// A table that may differ from the source.

@@ -22,6 +22,8 @@ pub(crate) struct Dialect {
     pub(crate) compares_bytes: bool,
     /// See [`super::zoned_columns`]. Only a writer that gives these columns their values sets this.
     pub(crate) has_plain_zoned_columns: bool,
+    /// See [`crate::SinkOptions::expects_repairs`].
+    pub(crate) expects_repairs: bool,
 }
 
 impl Dialect {
@@ -33,6 +35,7 @@ impl Dialect {
             needs_hidden_keys: false,
             compares_bytes: false,
             has_plain_zoned_columns: false,
+            expects_repairs: false,
         }
     }
 

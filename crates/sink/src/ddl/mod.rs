@@ -27,12 +27,15 @@ mod supported_parts;
 pub(crate) mod table_diff;
 #[cfg(test)]
 mod tests;
+mod unknown_rows;
 mod unsupported_features;
 mod zone_shift;
 pub(crate) mod zoned_columns;
 
 pub(crate) use planner::plan;
 pub(crate) use sql_modes::defined_columns;
+pub use sqlite::sqlite_rename;
 pub(crate) use sqlite::{is_wide_number, row_id};
 pub(crate) use sqlite_copy::{TableCopy, ValueSource};
 pub(crate) use statement::DdlStatement;
+pub(crate) use unknown_rows::unknown_rows;

@@ -34,6 +34,7 @@ pub(crate) fn plan(
         && !ddl.early_index_drop
         && needs_original_text(&ddl.changes)
         && !adds_current_time(ddl)
+        && !(dialect.expects_repairs && creates_without_text(ddl))
     {
         planner.plan_original_text();
         return Ok(planner.statements);
@@ -55,6 +56,11 @@ pub(crate) fn plan(
 fn needs_original_text(changes: &[SchemaChange]) -> bool {
     let recovers = changes.iter().any(|change| matches!(change, SchemaChange::RecoverTable(_)));
     recovers || !changes.is_empty() && changes.iter().all(is_incomplete)
+}
+
+/// Whether the DDL creates a table, but has no CREATE statement. The table filter makes such a DDL of a rename.
+fn creates_without_text(ddl: &Ddl) -> bool {
+    matches!(ddl.job_type, job_type::RENAME_TABLE | job_type::RENAME_TABLES)
 }
 
 /// Whether the DDL gives existing rows the current time. Only the definition tells which time that was in the source.
@@ -182,25 +188,26 @@ impl Planner<'_> {
             }
             SchemaChange::RecoverTable(table) => match self.bin.recovery_rename(table) {
                 Some(rename) => self.rename_table(&rename),
+                None if self.dialect.expects_repairs => self.create_table(table),
                 // An earlier run has already recovered the table, so it is no longer in the recycle bin.
                 None if self.may_have_run && self.bin.is_on() && !self.is_sqlite() => {
                     self.push(&table.schema, &table.table.name, "DO 0".to_owned());
                 }
                 None => {
-                    return Err(self.unsupported(
+                    return self.unsupported(
                         table,
                         "recovering a dropped or truncated table whose rows are neither in the binlogs nor in the recycle bin",
                         "Copy the table from the source, then skip this DDL (binlogctl skip, or ignore-txn-commit-ts). Set recycle-bin to keep dropped tables for a while",
-                    ));
+                    );
                 }
             },
             SchemaChange::DropPartitions { before, after } => {
                 let Some(statements) = partition::delete_dropped_rows(before, after, self.is_sqlite()) else {
-                    return Err(self.unsupported(
+                    return self.unsupported(
                         before,
                         "dropping or truncating this partition, because the binlogs do not say which rows it has",
                         "Delete the partition's rows in the destination, then skip this DDL",
-                    ));
+                    );
                 };
                 self.push_all(before, statements);
             }
@@ -208,11 +215,11 @@ impl Planner<'_> {
                 let query = &self.ddl.query;
                 let Some(statements) = partition::exchange_rows(partitioned, plain, query, self.is_sqlite())
                 else {
-                    return Err(self.unsupported(
+                    return self.unsupported(
                         partitioned,
                         "exchanging this partition with a table, because the binlogs do not say which rows it has",
                         "Exchange the rows in the destination, then skip this DDL",
-                    ));
+                    );
                 };
                 self.push_all(plain, statements);
             }
@@ -220,14 +227,23 @@ impl Planner<'_> {
         Ok(())
     }
 
-    fn unsupported(&self, table: &TableRef, feature: &'static str, advice: &'static str) -> Error {
-        Error::Unsupported {
+    /// Fails, unless [`super::unknown_rows()`] has put the table in doubt.
+    fn unsupported(
+        &self,
+        table: &TableRef,
+        feature: &'static str,
+        advice: &'static str,
+    ) -> Result<(), Error> {
+        if self.dialect.expects_repairs {
+            return Ok(());
+        }
+        Err(Error::Unsupported {
             location: self.location_of(&table.schema, &table.table.name),
             feature,
             destination: self.dialect.name(),
             advice,
             query: binlog_database::shorten_sql(&self.ddl.query),
-        }
+        })
     }
 
     pub(super) fn create_table(&mut self, table: &TableRef) {

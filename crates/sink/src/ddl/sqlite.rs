@@ -182,6 +182,11 @@ pub(super) fn rename_table(rename: &Rename) -> Vec<String> {
     statements
 }
 
+/// Writes the statements that give a table of a SQLite file, and its indexes, the name of `to`.
+pub fn sqlite_rename(from: &TableRef, to: &TableRef) -> Vec<String> {
+    super::rename::order_renames(&[(from, to)]).iter().flat_map(rename_table).collect()
+}
+
 /// Writes the statements for an ALTER TABLE. If the SQLite definition or the stored values change, the statements copy
 /// the rows into a new table.
 ///

@@ -142,10 +142,12 @@ impl List {
         doubts
     }
 
-    pub(super) fn remove(&mut self, name: &str) -> bool {
+    pub(super) fn remove(&mut self, name: &str, ends: impl Fn(&Doubt) -> bool) -> bool {
         let before = self.0.len();
         self.0.retain(|entry| {
-            entry.dropped_table.is_some() || entry.doubt.name().to_lowercase() != name.to_lowercase()
+            entry.dropped_table.is_some()
+                || entry.doubt.name().to_lowercase() != name.to_lowercase()
+                || !ends(&entry.doubt)
         });
         self.0.len() < before
     }

@@ -7,12 +7,12 @@ mod store;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use binlog_catalog::Ddl;
 use binlog_database::Destination;
-use binlog_types::{ClusterId, Doubt, DoubtCause};
+use binlog_types::{ClusterId, CommitTs, Doubt, DoubtCause};
 
 use self::list::List;
 use crate::{Error, ErrorLocation};
@@ -26,6 +26,9 @@ pub struct Doubts(Arc<Shared>);
 #[derive(Debug, Default)]
 struct Shared {
     list: Mutex<List>,
+    /// The latest cause of this run for each table, by its name in lower case. The list keeps only the earliest ones.
+    latest: Mutex<BTreeMap<String, CommitTs>>,
+    expects_repairs: bool,
     omissions: Mutex<BTreeSet<String>>,
     /// Where the list is saved, and the list that is there. `None`: it is only in memory.
     saved: tokio::sync::Mutex<Option<(Place, List)>>,
@@ -36,6 +39,38 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Doubts {
+    pub(crate) fn new(expects_repairs: bool) -> Self {
+        Doubts(Arc::new(Shared { expects_repairs, ..Shared::default() }))
+    }
+
+    /// See [`crate::SinkOptions::expects_repairs`].
+    pub(crate) fn expects_repairs(&self) -> bool {
+        self.0.expects_repairs
+    }
+
+    /// Checks that the destination had the expected number of copies of a keyless row.
+    pub(crate) fn check_copies(
+        &self,
+        location: &ErrorLocation,
+        action: &'static str,
+        (expected, found): (u64, u64),
+        sql: &str,
+    ) -> Result<(), Error> {
+        if found == expected {
+            return Ok(());
+        }
+        if self.expects_repairs() {
+            self.add_at(
+                location,
+                DoubtCause::MissingRows,
+                format!("the destination lacks a row to {action}"),
+            );
+            return Ok(());
+        }
+        let (location, statement) = (location.clone(), binlog_database::shorten_sql(sql));
+        Err(Error::RowNotFound { location, action, expected, found, statement })
+    }
+
     /// Reads the doubts that an earlier run has saved. From now on, [`Doubts::save`] writes to the same place.
     pub(crate) async fn open(&self, place: Place) -> Result<(), Error> {
         let list = Box::pin(place.read()).await?;
@@ -74,6 +109,9 @@ impl Doubts {
 
     /// Adds a doubt. A table keeps only the earliest one of each cause.
     pub fn add(&self, doubt: Doubt) {
+        let mut latest = lock(&self.0.latest);
+        let since = latest.entry(doubt.name().to_lowercase()).or_default();
+        *since = doubt.since.max(*since);
         lock(&self.0.list).add(doubt);
     }
 
@@ -94,7 +132,16 @@ impl Doubts {
 
     /// Ends the doubts about a table, named as [`Doubt::name`] does. Returns whether there was one.
     pub fn trust(&self, name: &str) -> bool {
-        lock(&self.0.list).remove(name)
+        lock(&self.0.list).remove(name, |_| true)
+    }
+
+    /// Ends some doubts about a table that was right at `position`. They all stay if it has got a later one.
+    pub fn settle(&self, name: &str, position: CommitTs, ends: impl Fn(&Doubt) -> bool) {
+        let latest = lock(&self.0.latest);
+        if latest.get(&name.to_lowercase()).is_none_or(|since| *since <= position) {
+            lock(&self.0.list)
+                .remove(name, |doubt| doubt.since <= position && doubt.after_job.is_none() && ends(doubt));
+        }
     }
 
     /// Notes that the destination lacks a view, a sequence or a default. No rows depend on these.

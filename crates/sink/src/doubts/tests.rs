@@ -126,3 +126,15 @@ async fn the_frozen_list_is_written_and_read() {
     std::fs::write(&path, frozen.replace("\"version\":1", "\"version\":2")).unwrap();
     assert!(open().await.unwrap_err().to_string().contains("a later version"));
 }
+
+#[test]
+fn a_doubt_that_comes_again_during_a_comparison_stays() {
+    let doubts = Doubts::default();
+    for since in [10, 30] {
+        doubts.add(Doubt::new(("d", "t"), CommitTs::new(since), DoubtCause::Import, "files"));
+    }
+    doubts.settle("d.t", CommitTs::new(20), |_| true);
+    assert_eq!(doubts.list().len(), 1);
+    doubts.settle("d.t", CommitTs::new(30), |_| true);
+    assert_eq!(doubts.list(), []);
+}

@@ -73,6 +73,7 @@ impl MySqlSink {
         let mut server = Server::detect(main).await?;
         server.dialect.compares_bytes = options.source_compares_bytes;
         server.dialect.has_plain_zoned_columns = true;
+        server.dialect.expects_repairs = options.expects_repairs;
         options.workers = free_connections::limit_workers(main, options.workers).await?;
         if let Some(marks) = options.loopback_marks {
             loopback::create_mark_table(main, marks, options.workers).await?;

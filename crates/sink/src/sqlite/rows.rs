@@ -15,7 +15,7 @@ use crate::dml::copy_counts::{CopyCount, net_copy_counts};
 use crate::dml::net_changes::NetChange;
 use crate::dml::ordered_change::OrderedChange;
 use crate::dml::placeholder::with_placeholders;
-use crate::error::check_copies;
+use crate::doubts::Doubts;
 use crate::sql::layout::Layout;
 use crate::sql::pattern::RowPattern;
 
@@ -23,27 +23,32 @@ use crate::sql::pattern::RowPattern;
 const MAX_BOUND_VALUES: usize = 4000;
 
 /// Applies a batch. Must run in a transaction.
-pub(super) async fn apply_batch(connection: &mut SqliteConnection, batch: &Batch<'_>) -> Result<(), Error> {
+pub(super) async fn apply_batch(
+    connection: &mut SqliteConnection,
+    doubts: &Doubts,
+    batch: &Batch<'_>,
+) -> Result<(), Error> {
     for table in &batch.keyed {
         match table {
             KeyedTable::NetChanges(changes) => {
                 delete_rows(connection, &changes.layout, &changes.deletes).await?;
                 insert_or_replace(connection, &changes.layout, &changes.puts).await?;
             }
-            KeyedTable::OneByOne(changes) => apply_one_by_one(connection, changes).await?,
+            KeyedTable::OneByOne(changes) => apply_one_by_one(connection, doubts, changes).await?,
         }
     }
     let Some(counts) = net_copy_counts(&batch.keyless) else {
-        return apply_one_by_one(connection, &batch.keyless).await;
+        return apply_one_by_one(connection, doubts, &batch.keyless).await;
     };
     for count in &counts {
-        insert_or_delete_copies(connection, count).await?;
+        insert_or_delete_copies(connection, doubts, count).await?;
     }
     Ok(())
 }
 
 async fn insert_or_delete_copies(
     connection: &mut SqliteConnection,
+    doubts: &Doubts,
     count: &CopyCount<'_>,
 ) -> Result<(), Error> {
     let (layout, row, copies) = (&*count.layout, count.row, count.difference.unsigned_abs());
@@ -58,7 +63,7 @@ async fn insert_or_delete_copies(
     let (condition, columns) = row_condition(layout, row, copies);
     let sql = format!("DELETE FROM {} WHERE {condition}", quoted_table(layout));
     let deleted = execute(connection, layout, count.commit_ts, &sql, &[(&columns, row)]).await?;
-    check_copies(&layout.location_at(count.commit_ts), "delete", (copies, deleted), &sql)
+    doubts.check_copies(&layout.location_at(count.commit_ts), "delete", (copies, deleted), &sql)
 }
 
 fn quoted_table(layout: &Layout) -> String {
@@ -148,6 +153,21 @@ async fn insert_or_replace(
     Ok(())
 }
 
+/// Inserts rows that the table does not have yet.
+pub(crate) async fn insert(
+    connection: &mut SqliteConnection,
+    layout: &Layout,
+    columns: &[usize],
+    rows: &[Row],
+) -> Result<(), Error> {
+    for chunk in rows.chunks(MAX_BOUND_VALUES.checked_div(columns.len()).unwrap_or(1).max(1)) {
+        let sql = insert_statement("INSERT", layout, columns, chunk.len());
+        let values: Vec<_> = chunk.iter().map(|row| (columns, row)).collect();
+        execute(connection, layout, CommitTs::ZERO, &sql, &values).await?;
+    }
+    Ok(())
+}
+
 fn insert_statement(verb: &str, layout: &Layout, columns: &[usize], rows: usize) -> String {
     if columns.is_empty() {
         return format!("{verb} INTO {} DEFAULT VALUES", quoted_table(layout));
@@ -159,6 +179,7 @@ fn insert_statement(verb: &str, layout: &Layout, columns: &[usize], rows: usize)
 /// Applies changes in their order. In a keyless table, each must change exactly one row.
 async fn apply_one_by_one(
     connection: &mut SqliteConnection,
+    doubts: &Doubts,
     changes: &[OrderedChange<'_>],
 ) -> Result<(), Error> {
     for change in changes {
@@ -189,7 +210,7 @@ async fn apply_one_by_one(
         };
         let changed_rows = execute(connection, layout, change.commit_ts, &sql, &values).await?;
         if !has_key {
-            check_copies(&layout.location_at(change.commit_ts), action, (1, changed_rows), &sql)?;
+            doubts.check_copies(&layout.location_at(change.commit_ts), action, (1, changed_rows), &sql)?;
         } else if changed_rows == 0
             && let ChangeKind::Update { before, after } = change.kind
             && layout.has_key_values(before)

@@ -20,6 +20,7 @@ use crate::ddl;
 use crate::ddl::dialect::Dialect;
 use crate::ddl::recycle_bin::{self, BinContents};
 use crate::dml::batch::{Batch, split_at_table_changes};
+use crate::doubts::Doubts;
 use crate::position::RowProgress;
 use crate::sql::layout::Layout;
 use crate::warn_once::WarnOnce;
@@ -29,6 +30,7 @@ use crate::{Checkpoint, Error, ErrorLocation, RecycleBin, SinkOptions};
 pub(crate) struct SqliteSink {
     connection: SqliteConnection,
     dialect: Dialect,
+    doubts: Doubts,
     saved_state: Option<SavedState>,
     warnings: WarnOnce,
     recycle_bin: BinContents,
@@ -37,7 +39,7 @@ pub(crate) struct SqliteSink {
 }
 
 impl SqliteSink {
-    pub(crate) async fn open(path: &Path, options: SinkOptions) -> Result<Self, Error> {
+    pub(crate) async fn open(path: &Path, options: SinkOptions, doubts: Doubts) -> Result<Self, Error> {
         let settings = SqliteConnectOptions::new()
             .filename(path)
             .create_if_missing(true)
@@ -57,10 +59,13 @@ impl SqliteSink {
             None
         };
         let recycle_bin = open_recycle_bin(&mut connection, options.recycle_bin).await?;
+        let mut dialect = Dialect::sqlite();
+        dialect.expects_repairs = options.expects_repairs;
         Ok(SqliteSink {
             recycle_bin,
             connection,
-            dialect: Dialect::sqlite(),
+            dialect,
+            doubts,
             saved_state,
             warnings: WarnOnce::default(),
             late_rows: options.late_rows,
@@ -192,7 +197,7 @@ impl SqliteSink {
                 |table: &_, record| saved_state.is_some_and(|state| state.is_applied(table, record));
             let layout_of = |table: &_| Layout::new(table).with_kind(DbKind::Sqlite);
             let batch = Batch::new(transactions, applied, is_applied, layout_of)?;
-            rows::apply_batch(&mut self.connection, &batch).await?;
+            rows::apply_batch(&mut self.connection, &self.doubts, &batch).await?;
         }
         Ok(())
     }

@@ -170,9 +170,7 @@ impl LoadTable {
 
     /// Whether a table has no rows.
     pub async fn is_empty(&mut self, schema: &str, table: &str) -> Result<bool, Error> {
-        let name = self.session.quoted_table_name(schema, table);
-        let rows = self.session.fetch_texts(&format!("SELECT 1 FROM {name} LIMIT 1")).await;
-        Ok(rows.map_err(table_error)?.is_empty())
+        Ok(!self.session.has_rows(schema, table).await.map_err(table_error)?)
     }
 
     /// Closes the connection.

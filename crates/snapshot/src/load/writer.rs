@@ -1,27 +1,17 @@
 //! Writes batches of rows to the destination, over several connections.
-//!
-//! Each batch is committed together with a progress entry. If the connection is lost during COMMIT, that entry shows
-//! whether the batch committed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use binlog_database::{Destination, Session};
 use binlog_formats::backup::{Batch, TableName};
 use binlog_sink::Error as SinkError;
 use parking_lot::Mutex;
 use tokio::sync::mpsc::Receiver;
-use tokio::time::sleep;
 
 use super::reader::Part;
 use super::table::{LoadedParts, find_batch_sql, save_batch_sql, save_file_sql};
 use crate::error::Error;
-
-/// The most attempts per batch, for example after deadlocks. A single attempt may wait several minutes if the server is
-/// down.
-const MAX_ATTEMPTS: u32 = 20;
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// How much of each file is committed, shared by all writers.
 #[derive(Debug, Default)]
@@ -105,60 +95,26 @@ impl BatchWriter {
         let insert = format!("INSERT INTO {name} {} VALUES {}", batch.columns, batch.values);
         let save_batch = save_batch_sql(&self.session, file, number, batch.rows);
         let load_error = |source| Error::LoadFailed { object: format!("{database}.{table}"), source };
-        let mut attempts = 0;
-        while let Err(error) = self.try_write(&insert, &save_batch).await {
-            attempts += 1;
-            // Ignore a failed ROLLBACK: if the connection is lost, the server rolls back anyway.
-            let _ = self.session.execute("ROLLBACK").await;
-            // If the connection was lost during COMMIT, the batch may have committed. That commit may even complete
-            // during our next attempt, which then fails on the duplicate progress entry.
-            let query = find_batch_sql(&self.session, file, number);
-            match self.session.fetch_number(&query).await {
-                Ok(0) if error.is_retryable() && attempts < MAX_ATTEMPTS => {}
-                Ok(0) | Err(_) => return Err(load_error(error)),
-                Ok(_) => break,
-            }
-            tracing::debug!(%error, "trying to load a batch again");
-            sleep(RETRY_PAUSE).await;
-        }
-        Ok(())
-    }
-
-    /// Writes a batch and its progress entry in one transaction. Does not retry single statements, because a reconnect
-    /// would lose the transaction.
-    async fn try_write(&mut self, insert: &str, save_batch: &str) -> Result<(), SinkError> {
-        for sql in ["START TRANSACTION", save_batch, insert, "COMMIT"] {
-            self.session.execute(sql).await?;
-        }
-        Ok(())
+        let statements =
+            Statements { save_batch, insert, find_batch: find_batch_sql(&self.session, file, number) };
+        crate::batch::commit(&mut self.session, &statements).await.map_err(load_error)
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use binlog_database::MySqlDestination;
-    use binlog_testkit::Mariadb;
+struct Statements {
+    save_batch: String,
+    insert: String,
+    find_batch: String,
+}
 
-    use super::*;
-    use crate::load::table::LoadTable;
+impl crate::batch::Batch for Statements {
+    async fn write(&self, session: &mut Session) -> Result<(), SinkError> {
+        session.execute(&self.save_batch).await?;
+        session.execute(&self.insert).await?;
+        Ok(())
+    }
 
-    #[tokio::test]
-    async fn a_batch_that_a_lost_connection_has_committed_is_not_repeated() {
-        let server = Mariadb::start().unwrap();
-        server.sql("CREATE DATABASE d; CREATE TABLE d.t (id INT)").unwrap();
-        let destination = Destination::MySql(MySqlDestination {
-            host: "127.0.0.1".to_owned(),
-            port: server.port(),
-            user: "root".to_owned(),
-            ..MySqlDestination::default()
-        });
-        LoadTable::connect(&destination).await.unwrap().save_start("x").await.unwrap();
-        let tables = Arc::new(vec![("d".to_owned(), "t".to_owned())]);
-        let mut writer = BatchWriter::open(&destination, tables, Arc::default()).await.unwrap();
-        let batch = Batch { columns: String::new(), values: "(1)".to_owned(), rows: 1 };
-        for _ in 0..2 {
-            writer.write(0, 0, 0, &batch).await.unwrap();
-        }
-        assert_eq!(server.sql("SELECT COUNT(*) FROM d.t").unwrap().trim(), "1");
+    fn find_sql(&self) -> String {
+        self.find_batch.clone()
     }
 }

@@ -15,13 +15,16 @@ const LAG_WARNING: Duration = Duration::from_secs(300);
 const LAG_PROBLEM: Duration = Duration::from_secs(3600);
 /// A pump may be unreachable for this many seconds, for example while it restarts.
 const MAX_UNREACHABLE_SECONDS: u64 = 30;
+/// A finding names at most this many tables.
+const MAX_NAMED: usize = 10;
 
 pub(super) fn check(state: &State, node: &Node<Drainer>, findings: &mut Findings<'_>) {
     let if_gone =
         format!("If nobody needs it any more, run {}.", offline_command(NodeKind::Drainer, &node.entry));
     check_node(state, node, Problem, &if_gone, findings);
     let drainer = node.server.answer.given();
-    let lag = node.position().map(|checkpoint| state.age(checkpoint.ts()));
+    let reported = drainer.and_then(|drainer| Some(drainer.status.as_ref()?.checkpoint)).unwrap_or_default();
+    let lag = node.position().map(|position| state.age(position.max(reported).ts()));
     if node.entry.state == NodeState::Paused {
         let behind = lag.map(|lag| format!(", and {} behind", duration_text(lag))).unwrap_or_default();
         let advice = format!(
@@ -44,6 +47,7 @@ pub(super) fn check(state: &State, node: &Node<Drainer>, findings: &mut Findings
         Some(Some(status)) => {
             check_status(state, status, findings);
             check_doubts(node.entry.node_id.as_str(), status, findings);
+            check_tables(node.entry.node_id.as_str(), status, findings);
         }
         Some(None) => findings.add(
             Note,
@@ -87,7 +91,6 @@ fn check_retention(state: &State, checkpoint: CommitTs, if_gone: &str, findings:
 
 /// Names the tables in doubt. Those that an operator has caused are only a note.
 fn check_doubts(drainer: &str, status: &DrainerStatus, findings: &mut Findings<'_>) {
-    const MAX_NAMED: usize = 10;
     let mut doubts: Vec<_> = status.tables_in_doubt.iter().collect();
     doubts.sort_by_key(|doubt| matches!(doubt.cause, DoubtCause::Skip | DoubtCause::Gap));
     let Some(first) = doubts.first() else { return };
@@ -96,7 +99,7 @@ fn check_doubts(drainer: &str, status: &DrainerStatus, findings: &mut Findings<'
         doubts.iter().take(MAX_NAMED).map(|doubt| format!("{} ({})", doubt.table, doubt.reason)).collect();
     named.extend((doubts.len() > MAX_NAMED).then(|| format!("and {} more", doubts.len() - MAX_NAMED)));
     let advice = format!(
-        "Copy each table from the source again. Then run `binlogctl trust -node-id {drainer} -table DB.TABLE`."
+        "With -source, `binlogctl copy-table` copies a table again. If you have made it equal yourself, run `binlogctl trust -node-id {drainer} -table DB.TABLE`."
     );
     findings.add(
         severity,
@@ -104,6 +107,21 @@ fn check_doubts(drainer: &str, status: &DrainerStatus, findings: &mut Findings<'
         format!("These tables may differ from the source: {}.", named.join("; ")),
         advice,
     );
+}
+
+/// Says as of when the tables are equal. Those with a problem come first, and then the oldest.
+fn check_tables(drainer: &str, status: &DrainerStatus, findings: &mut Findings<'_>) {
+    let mut tables: Vec<_> = status.tables.iter().collect();
+    tables.sort_by_key(|table| (table.problem.is_none(), table.equal_as_of));
+    let Some(first) = tables.first() else { return };
+    let described = tables.iter().take(MAX_NAMED).map(|table| {
+        let problem = table.problem.as_ref().map(|problem| format!(" ({problem})")).unwrap_or_default();
+        format!("{}: {}{problem}", table.table, table.result())
+    });
+    let more = (tables.len() > MAX_NAMED).then(|| format!("its page has {} more", tables.len() - MAX_NAMED));
+    let text = format!("{}.", Vec::from_iter(described.chain(more)).join("; "));
+    let advice = format!("`binlogctl compare -node-id {drainer}` compares them now.");
+    findings.add(if first.problem.is_some() { Warning } else { Note }, "comparison", text, advice);
 }
 
 fn check_status(state: &State, status: &DrainerStatus, findings: &mut Findings<'_>) {

@@ -17,7 +17,6 @@ use sqlx::Row as _;
 use crate::ErrorLocation;
 use crate::dml::copy_counts::CopyCount;
 use crate::dml::statement;
-use crate::error::check_copies;
 use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::work::row_statement::{Limits, RowError};
 use crate::sql::json;
@@ -121,14 +120,19 @@ impl BulkDelete {
             // The copies may have been counted for another row that differs only in the types inside its JSON.
             let is_missing = found < *copies && order.is_empty();
             let deleted = if is_missing { found } else { self.delete(connection, &sql).await? };
-            check_copies(&row.location, "delete", (row.copies, deleted), &sql)
+            connection
+                .doubts
+                .check_copies(&row.location, "delete", (row.copies, deleted), &sql)
                 .map_err(RowError::Permanent)?;
         }
         if !rows_without_rest.is_empty() {
             let condition = self.any_row_condition(&rows_without_rest);
             let sql = format!("DELETE FROM {} WHERE {condition}", self.table);
             let deleted = self.delete(connection, &sql).await?;
-            check_copies(&self.location, "delete", (expected, deleted), &sql).map_err(RowError::Permanent)?;
+            connection
+                .doubts
+                .check_copies(&self.location, "delete", (expected, deleted), &sql)
+                .map_err(RowError::Permanent)?;
         }
         Ok(())
     }

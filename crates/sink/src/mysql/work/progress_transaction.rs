@@ -16,7 +16,6 @@ use binlog_types::CommitTs;
 use crate::dml::copy_counts::{CopyCount, net_copy_counts};
 use crate::dml::ordered_change::OrderedChange;
 use crate::dml::statement;
-use crate::error::check_copies;
 use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::tables::sink_tables::SinkTables;
 use crate::mysql::work::bulk_delete::{BulkDelete, PlannedDelete, plan_deletes};
@@ -158,7 +157,10 @@ impl TxnPart {
                 let found = result.map_err(RowError::sql(location, sql))?;
                 connection.doubt_changed_value(location).await;
                 if let Some((action, expected)) = *expected_rows {
-                    check_copies(location, action, (expected, found), sql).map_err(RowError::Permanent)?;
+                    connection
+                        .doubts
+                        .check_copies(location, action, (expected, found), sql)
+                        .map_err(RowError::Permanent)?;
                 }
             }
             TxnPart::Unsure { sql, location, action } => {

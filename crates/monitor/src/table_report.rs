@@ -1,0 +1,46 @@
+//! What a drainer has found out about a table of its replica.
+
+use binlog_types::{CommitTs, local_time};
+use serde::{Deserialize, Serialize};
+
+/// An element of `Tables` in a drainer's `GET /status`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct TableReport {
+    /// `DATABASE.TABLE`, as the source names it.
+    pub table: String,
+    /// The last position at which it was found equal.
+    pub equal_as_of: Option<CommitTs>,
+    /// The position of the last comparison, if that has found a difference.
+    pub differs_as_of: Option<CommitTs>,
+    /// The position of its last copy.
+    pub copied_as_of: Option<CommitTs>,
+    /// The first differences. Only `GET /tables` has them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub differences: Vec<String>,
+    /// Why the last copy or comparison has failed.
+    pub problem: Option<String>,
+    /// What the drainer is doing with it.
+    pub activity: Option<String>,
+    /// Whether a copy is ordered or running.
+    pub awaits_copy: bool,
+    /// The earliest position of the comparison that is ordered or running.
+    pub awaits_comparison: Option<CommitTs>,
+}
+
+impl TableReport {
+    /// How the `problem` of a copy begins.
+    pub const NOT_COPIED: &str = "not copied";
+    /// How the `problem` of a comparison begins.
+    pub const NOT_COMPARED: &str = "not compared";
+
+    /// The newest result, such as `equal as of 2026-01-31 08:30:00`.
+    pub fn result(&self) -> String {
+        let results =
+            [(self.differs_as_of, "differs"), (self.copied_as_of, "copied"), (self.equal_as_of, "equal")];
+        match results.into_iter().max_by_key(|(at, _)| *at) {
+            Some((Some(at), result)) => format!("{result} as of {}", local_time(at.ts())),
+            _ => "never compared".to_owned(),
+        }
+    }
+}

@@ -1,0 +1,215 @@
+//! Fills empty tables with the rows of a snapshot of TiDB.
+//!
+//! Each table or partition is read in the order in which TiKV stores it. So each of its rows has the same number in
+//! every run, and a batch is a range of these numbers. Several connections commit the batches, each with its range.
+//!
+//! **Invariant:** however often a fill is interrupted, it writes each row once.
+
+mod part;
+mod progress;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use binlog_catalog::{Column, Row, Value, doubt_about, tp};
+use binlog_database::{Destination, MySqlDestination, Session};
+use binlog_sink::bulk::{insert_rows, replicated_columns};
+use binlog_types::{CommitTs, Doubt, DoubtCause};
+use parking_lot::Mutex;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use self::part::{Part, ReadRows};
+use self::progress::{Done, Entry, ProgressTable};
+use crate::batch::{self, Batch};
+use crate::error::Error;
+use crate::reader::SnapshotReader;
+use crate::table_pair::TablePair;
+use crate::text_rows::parse_row;
+
+/// One reader is faster than several writers.
+const MAX_READERS: usize = 4;
+/// Each writer has a batch in memory.
+const MAX_WRITERS: usize = 32;
+
+/// From where to where the rows go.
+#[derive(Clone, Debug)]
+pub struct Fill {
+    /// A TiDB server.
+    pub source: MySqlDestination,
+    /// The moment to read. The caller holds TiKV's GC.
+    pub snapshot: CommitTs,
+    /// The database that has the empty tables.
+    pub destination: Destination,
+    /// The database there that keeps the progress.
+    pub own_schema: String,
+    /// Connections that write in parallel.
+    pub writers: usize,
+    /// Whether somebody else writes to the destination meanwhile. A SQLite file then stays free for half of the time.
+    pub shares_destination: bool,
+    /// Leave out the columns that a table of the destination lacks.
+    pub skip_missing_columns: bool,
+    /// Counts the rows that are committed, in this run and in earlier ones.
+    pub rows: Arc<AtomicU64>,
+}
+
+impl Fill {
+    /// Writes the rows that earlier runs have not written, and counts them. Returns a doubt for each table in which the
+    /// destination has changed a value.
+    ///
+    /// # Errors
+    /// If a server fails. Another run continues, unless GC has passed the snapshot or the count is wrong.
+    pub async fn run(&self, tables: &[TablePair]) -> Result<Vec<Doubt>, Error> {
+        let mut session = Session::open(&self.destination).await.map_err(Error::copy)?;
+        let progress = ProgressTable::create(&mut session, &self.own_schema, self.snapshot).await?;
+        let (mut parts, mut open_parts, mut rows) = (Vec::new(), Vec::new(), 0);
+        for table in tables {
+            let of_table = Part::all_of(table, &self.columns(&mut session, table).await?);
+            for part in &of_table {
+                let done = progress.read(&mut session, part.id).await?;
+                rows += done.rows();
+                open_parts.extend((!done.is_complete()).then(|| (Arc::clone(part), done)));
+            }
+            parts.push(of_table);
+        }
+        self.rows.store(rows, Ordering::Relaxed);
+        let writers = if session.is_sqlite() { 1 } else { self.writers.clamp(1, MAX_WRITERS) };
+        self.copy_parts(open_parts, writers, &progress).await?;
+        let mut doubts = Vec::new();
+        for (table, parts) in tables.iter().zip(parts) {
+            if let Some(warning) = check(&mut session, &progress, table, &parts).await? {
+                let reason = format!("the destination cannot store a value unchanged: {warning}");
+                doubts.push(doubt_about(&table.target, self.snapshot, DoubtCause::Value, reason));
+            }
+        }
+        session.close().await;
+        Ok(doubts)
+    }
+
+    /// Drops the progress of the fill at `snapshot`. After that, no batch of a killed run can commit.
+    ///
+    /// # Errors
+    /// If the destination cannot be written.
+    pub async fn forget(session: &mut Session, own_schema: &str, snapshot: CommitTs) -> Result<(), Error> {
+        ProgressTable::remove(session, own_schema, snapshot).await
+    }
+
+    async fn columns(
+        &self,
+        session: &mut Session,
+        TablePair { target, .. }: &TablePair,
+    ) -> Result<Vec<usize>, Error> {
+        let mut columns = replicated_columns(&target.table, session.kind());
+        if !session.is_sqlite()
+            && let Some(found) =
+                session.describe(&target.schema, &target.table.name).await.map_err(Error::copy)?
+        {
+            let found = |offset: usize| found.column(&target.table.columns.get(offset)?.name);
+            columns.retain(|offset| found(*offset).map_or(!self.skip_missing_columns, Column::is_writable));
+        }
+        Ok(columns)
+    }
+
+    async fn copy_parts(
+        &self,
+        parts: Vec<(Arc<Part>, Done)>,
+        writers: usize,
+        progress: &ProgressTable,
+    ) -> Result<(), Error> {
+        let readers = parts.len().min(writers).min(MAX_READERS);
+        let (sender, receiver) = mpsc::channel(MAX_READERS);
+        let (parts, receiver) = (Arc::new(Mutex::new(parts)), Arc::new(tokio::sync::Mutex::new(receiver)));
+        let mut tasks = JoinSet::new();
+        for sender in std::iter::repeat_n(sender, readers) {
+            let (fill, parts) = (self.clone(), Arc::clone(&parts));
+            tasks.spawn(async move {
+                let mut reader = SnapshotReader::connect_at(&fill.source, fill.snapshot).await?;
+                let next_part = || parts.lock().pop();
+                while let Some((part, done)) = next_part() {
+                    part.read(&mut reader, &done, &sender).await?;
+                }
+                reader.close().await;
+                Ok(())
+            });
+        }
+        for _ in 0..writers {
+            tasks.spawn(self.clone().write(Arc::clone(&receiver), progress.clone()));
+        }
+        while let Some(ended) = tasks.join_next().await {
+            ended.map_err(|_| Error::Panicked)??;
+        }
+        Ok(())
+    }
+
+    async fn write(
+        self,
+        batches: Arc<tokio::sync::Mutex<mpsc::Receiver<ReadRows>>>,
+        progress: ProgressTable,
+    ) -> Result<(), Error> {
+        let mut session = Session::open(&self.destination).await.map_err(Error::copy)?;
+        loop {
+            let Some(ReadRows { part, entry, rows }) = batches.lock().await.recv().await else { break };
+            let rows =
+                rows.into_iter().map(|row| parse_row(&row, &part.table.source, &part.columns, parse_value));
+            let batch =
+                ParsedRows { part: &part, entry, rows: rows.collect::<Result<_, _>>()?, progress: &progress };
+            let started_at = Instant::now();
+            batch::commit(&mut session, &batch).await.map_err(Error::copy)?;
+            self.rows.fetch_add(batch.entry.rows, Ordering::Relaxed);
+            if self.shares_destination && session.is_sqlite() {
+                tokio::time::sleep(started_at.elapsed()).await;
+            }
+        }
+        session.close().await;
+        Ok(())
+    }
+}
+
+/// JSON stays the text that TiDB prints.
+fn parse_value(text: &[u8], column: &Column) -> Result<Value, binlog_catalog::Error> {
+    if column.ty.tp == tp::JSON {
+        Ok(Value::Text(text.to_vec().into()))
+    } else {
+        Value::from_text(text, column)
+    }
+}
+
+struct ParsedRows<'a> {
+    part: &'a Part,
+    entry: Entry,
+    rows: Vec<Row>,
+    progress: &'a ProgressTable,
+}
+
+impl Batch for ParsedRows<'_> {
+    async fn write(&self, session: &mut Session) -> Result<(), binlog_sink::Error> {
+        let warning = insert_rows(session, &self.part.table.target, &self.part.columns, &self.rows).await?;
+        Ok(self.progress.save(session, self.part.id, &self.entry, warning).await?)
+    }
+
+    fn find_sql(&self) -> String {
+        self.progress.find_sql(self.part.id, &self.entry)
+    }
+}
+
+/// Checks that a table has all rows, because a failover may lose commits. Returns a warning about a changed value.
+async fn check(
+    session: &mut Session,
+    progress: &ProgressTable,
+    table: &TablePair,
+    parts: &[Arc<Part>],
+) -> Result<Option<String>, Error> {
+    let (mut expected, mut warning) = (0, None);
+    for part in parts {
+        let done = progress.read(session, part.id).await?;
+        expected += done.total.unwrap_or(done.rows() + 1);
+        warning = warning.or(done.warning);
+    }
+    let name = session.quoted_table_name(&table.target.schema, &table.target.table.name);
+    // Counting may take longer than the read timeout.
+    let count =
+        session.fetch_in_transaction(&format!("SELECT COUNT(*) FROM {name}")).await.map_err(Error::copy)?;
+    let found = count.into_iter().flatten().flatten().find_map(|text| text.parse().ok()).unwrap_or(0);
+    if found == expected { Ok(warning) } else { Err(Error::CopyIncomplete { table: name, expected, found }) }
+}

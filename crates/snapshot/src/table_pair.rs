@@ -1,0 +1,25 @@
+//! A table of the source, and its replica.
+
+use std::sync::Arc;
+
+use binlog_catalog::{Table, TableRef};
+
+/// One definition under two names.
+#[derive(Clone, Debug)]
+pub struct TablePair {
+    /// The table in the source.
+    pub source: TableRef,
+    /// The table in the destination.
+    pub target: TableRef,
+}
+
+impl TablePair {
+    /// Pairs a table with this name in the destination.
+    pub fn new(source: &TableRef, database: &str, name: &str) -> Self {
+        let table = match source.table.name == name {
+            true => Arc::clone(&source.table),
+            false => Arc::new(Table { name: name.to_owned(), ..Table::clone(&source.table) }),
+        };
+        TablePair { source: source.clone(), target: TableRef { schema: database.into(), table } }
+    }
+}

@@ -1,0 +1,78 @@
+//! Opens the destination, and finds where the replication continues.
+
+use std::sync::Arc;
+
+use binlog_sink::{Checkpoint, Sink, SinkOptions};
+
+use crate::context::Context;
+use crate::destination::Output;
+use crate::relay::{self, Blocking, run_blocking};
+use crate::upkeep::{self, Upkeep};
+use crate::{Error, first_start, kafka, registrar};
+
+/// What [`open_sink`] returns.
+pub(crate) struct OpenSink {
+    pub(crate) sink: Sink,
+    pub(crate) checkpoint: Option<Checkpoint>,
+    pub(crate) relay: Option<Blocking<relay::Writer>>,
+    pub(crate) upkeep: Option<Upkeep>,
+}
+
+/// Opens the destination, reads the checkpoint, and writes the drainer's entry with this position to the
+/// registry.
+pub(crate) async fn open_sink(context: &Arc<Context>) -> Result<OpenSink, Error> {
+    let Context { settings, cluster, metrics, .. } = &**context;
+    let observer = Some(metrics.statement_observer());
+    let options = SinkOptions { observer, ..settings.sink_options(cluster.id, cluster.compares_bytes) };
+    let sink = match &settings.destination {
+        Output::Database(database) => Sink::open(database, options).await,
+        Output::Files(files) => Sink::open_files(files.clone()).await,
+        Output::Topic(topic) => {
+            Sink::open_topic(kafka::of_cluster(topic.as_ref().clone(), cluster.id), &options).await
+        }
+    };
+    let mut sink = match sink {
+        Ok(sink) => sink,
+        Err(error) => {
+            return Err(Box::pin(upkeep::explain(context))
+                .await
+                .unwrap_or(Error::DestinationUnavailable(error)));
+        }
+    };
+    context.doubts.get_or_init(|| sink.doubts().clone());
+    let mut checkpoint = sink.checkpoint().await.map_err(Error::DestinationUnavailable)?;
+    if let (Some(Checkpoint { commit_ts, .. }), Some(initial)) = (checkpoint, settings.initial_commit_ts) {
+        tracing::info!(checkpoint = %commit_ts, %initial, "initial-commit-ts is ignored, because there is a checkpoint");
+    }
+    let mut upkeep = None;
+    if let Output::Database(database) = &settings.destination {
+        upkeep = Box::pin(Upkeep::open(context, database, checkpoint.map(|saved| saved.commit_ts))).await?;
+        if checkpoint.is_none() && settings.initial_commit_ts.is_none() && !settings.copies_first() {
+            registrar::check_first_start(context).await?;
+            checkpoint =
+                Box::pin(first_start::continue_restore(&mut sink, database, cluster.id, settings)).await?;
+        }
+    }
+    checkpoint.inspect(|checkpoint| context.set_checkpoint(checkpoint.commit_ts));
+    context.take_ordered_skips().await?;
+    let relay = open_relay(context, checkpoint).await?;
+    // Register before looking for pumps. Then a pump that starts in between finds this drainer and notifies
+    // it.
+    registrar::publish(context).await.map_err(Error::cluster("write to the registry"))?;
+    Ok(OpenSink { sink, checkpoint, relay, upkeep })
+}
+
+async fn open_relay(
+    context: &Context,
+    checkpoint: Option<Checkpoint>,
+) -> Result<Option<Blocking<relay::Writer>>, Error> {
+    let Some(options) = context.settings.relay.clone() else { return Ok(None) };
+    let start = relay::Start {
+        cluster: context.cluster.id,
+        compares_bytes: context.cluster.compares_bytes,
+        checkpoint,
+        initial_commit_ts: context.settings.initial_commit_ts,
+        now: context.cluster_now().await.map_err(Error::cluster("get a timestamp"))?.into(),
+    };
+    Ok(Some(run_blocking(move || relay::Writer::open(options, start)).await?.into()))
+}

@@ -1,0 +1,255 @@
+//! Gives databases and tables other names in the destination.
+//!
+//! The filters come before the routes, and see the source's names. The relay log, the sink and the doubts come after.
+//!
+//! **Invariant:** no two tables reach the destination under one name.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use binlog_catalog::ddl::{rename_databases, rename_tables};
+use binlog_catalog::{Database, Ddl, Event, Remarks, SchemaChange, TableRef};
+use binlog_snapshot::TablePair;
+use binlog_types::{Doubt, TableId};
+
+use crate::config::Route;
+use crate::error::{Error, refuse};
+use crate::name::Name;
+
+const MAX_NAME_CHARS: usize = 64;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Routes {
+    /// The target of each source. Both maps are by [`Name::key`].
+    targets: BTreeMap<Name, Name>,
+    sources: BTreeMap<Name, Name>,
+}
+
+impl Routes {
+    pub(crate) fn parse(routes: &[Route]) -> Result<Self, Error> {
+        let mut pairs = Vec::new();
+        for Route { source, target } in routes {
+            let names = [&source.schema, &source.table, &target.schema, &target.table];
+            if source.schema.is_empty() || target.schema.is_empty() {
+                return refuse("each [[syncer.route]] needs source.schema and target.schema");
+            } else if source.table.is_empty() && !target.table.is_empty() {
+                return refuse(format!(
+                    "[[syncer.route]] gives all tables of {} one target. Set source.table",
+                    source.schema
+                ));
+            } else if let Some(name) = names.iter().find(|name| {
+                name.contains(['*', '?']) || name.starts_with('~') || name.chars().count() > MAX_NAME_CHARS
+            }) {
+                return refuse(format!(
+                    "[[syncer.route]] has {name:?}. Write a name of at most {MAX_NAME_CHARS} characters, not a pattern"
+                ));
+            }
+            let table = if target.table.is_empty() { &source.table } else { &target.table };
+            pairs.push((Name::new(&source.schema, &source.table), Name::new(&target.schema, table)));
+        }
+        Routes::new(pairs)
+    }
+
+    pub(crate) fn new(pairs: Vec<(Name, Name)>) -> Result<Self, Error> {
+        let mut routes = Routes::default();
+        for (source, target) in pairs {
+            if routes.targets.insert(source.key(), target.clone()).is_some() {
+                return refuse(format!("[[syncer.route]] has two routes for {source}. Remove one"));
+            }
+            if let Some(other) = routes.sources.insert(target.key(), source.clone()) {
+                return Err(one_target(&source, &other, &target));
+            }
+        }
+        Ok(routes)
+    }
+
+    pub(crate) fn pairs(&self) -> Vec<(Name, Name)> {
+        self.targets.clone().into_iter().collect()
+    }
+
+    pub(crate) fn target(&self, source: &Name) -> Name {
+        look_up(&self.targets, source)
+    }
+
+    pub(crate) fn source(&self, target: &Name) -> Name {
+        look_up(&self.sources, target)
+    }
+
+    /// Fails if a route has reserved the target for another source.
+    fn own_target(&self, source: &Name) -> Result<Name, Error> {
+        let target = self.target(source);
+        let owner = self.source(&target);
+        if owner.key() == source.key() { Ok(target) } else { Err(one_target(source, &owner, &target)) }
+    }
+
+    pub(crate) fn pair(&self, table: &TableRef) -> Result<TablePair, Error> {
+        let target = self.own_target(&Name::of(table))?;
+        Ok(TablePair::new(table, &target.database, &target.table))
+    }
+
+    pub(crate) fn apply(&self, events: &mut [Event]) -> Result<(), Error> {
+        if self.targets.is_empty() {
+            return Ok(());
+        }
+        let mut known: HashMap<TableId, TablePair> = HashMap::new();
+        for event in events {
+            let changes = match event {
+                Event::Transaction(transaction) => &mut transaction.changes,
+                Event::Ddl(ddl) => {
+                    self.apply_to_ddl(ddl)?;
+                    continue;
+                }
+            };
+            for table in changes.iter_mut().map(|change| &mut change.table) {
+                let is_current = |pair: &&TablePair| {
+                    Arc::ptr_eq(&pair.source.table, &table.table) && pair.source.schema == table.schema
+                };
+                *table = match known.get(&table.table.id).filter(is_current) {
+                    Some(pair) => pair.target.clone(),
+                    None => known.entry(table.table.id).insert_entry(self.pair(table)?).get().target.clone(),
+                };
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn apply_to_remarks(&self, mut remarks: Remarks) -> Result<Remarks, Error> {
+        for doubt in &mut remarks.doubts {
+            let Name { database, table } = self.target(&Name::new(&doubt.database, &doubt.table));
+            // The tables of a database may lie anywhere.
+            let is_spread = table == Doubt::ANY && !self.targets.is_empty();
+            (doubt.database, doubt.table) = (if is_spread { table.clone() } else { database }, table);
+        }
+        for value in &mut remarks.sequences {
+            value.sequence = self.pair(&value.sequence)?.target;
+        }
+        Ok(remarks)
+    }
+
+    fn apply_to_ddl(&self, ddl: &mut Ddl) -> Result<(), Error> {
+        use SchemaChange::{AlterDatabase, CreateDatabase, DropDatabase};
+        let is_of_database = ddl
+            .changes
+            .iter()
+            .any(|change| matches!(change, CreateDatabase(_) | AlterDatabase { .. } | DropDatabase { .. }));
+        ddl.query = match is_of_database {
+            true => rename_databases(&ddl.query, |name| {
+                Some(self.targets.get(&Name::new(name, "").key())?.database.clone())
+            }),
+            false => rename_tables(&ddl.query, &ddl.schema, |database, table| {
+                let Name { database, table } = self.target(&Name::new(database, table));
+                (database, table)
+            }),
+        };
+        ddl.schema = self.target(&Name::new(&ddl.schema, "")).database;
+        for change in std::mem::take(&mut ddl.changes) {
+            ddl.changes.extend(self.changes_of(change)?);
+        }
+        Ok(())
+    }
+
+    fn changes_of(&self, mut change: SchemaChange) -> Result<Vec<SchemaChange>, Error> {
+        let (database, tables) = match &mut change {
+            SchemaChange::CreateDatabase(database) | SchemaChange::AlterDatabase { after: database, .. } => {
+                (Some(database), Vec::new())
+            }
+            SchemaChange::DropDatabase { database, tables } => (Some(database), tables.iter_mut().collect()),
+            SchemaChange::CreateTable(table)
+            | SchemaChange::DropTable(table)
+            | SchemaChange::RecoverTable(table) => (None, vec![table]),
+            SchemaChange::AlterTable { before, after }
+            | SchemaChange::RenameTable { before, after }
+            | SchemaChange::TruncateTable { before, after }
+            | SchemaChange::DropPartitions { before, after }
+            | SchemaChange::ExchangePartition { partitioned: before, plain: after } => {
+                (None, vec![before, after])
+            }
+        };
+        for table in tables {
+            *table = self.pair(table)?.target;
+        }
+        if let Some(database) = database {
+            let name = self.own_target(&Name::new(&database.name, ""))?.database;
+            *database = Arc::new(Database { name, ..Database::clone(database) });
+        }
+        let SchemaChange::DropDatabase { database, tables } = change else { return Ok(vec![change]) };
+        // The database stays if routes put single tables into it.
+        let stays =
+            self.databases_of_tables().any(|name| name.to_lowercase() == database.name.to_lowercase());
+        let (single, tables): (Vec<_>, Vec<_>) =
+            tables.into_iter().partition(|table| stays || *table.schema != database.name);
+        let drop_database = (!stays).then_some(SchemaChange::DropDatabase { database, tables });
+        Ok(single.into_iter().map(SchemaChange::DropTable).chain(drop_database).collect())
+    }
+
+    /// The databases that get single tables of other databases. No DDL of the source creates them.
+    pub(crate) fn databases_of_tables(&self) -> impl Iterator<Item = &str> {
+        let moves = |(source, target): &(&Name, &Name)| {
+            self.target(&Name::new(&source.database, "")).key().database != target.key().database
+        };
+        self.targets.iter().filter(moves).map(|(_, target)| target.database.as_str())
+    }
+}
+
+/// The route of a table wins over that of its database.
+fn look_up(map: &BTreeMap<Name, Name>, name: &Name) -> Name {
+    let of_database =
+        || Some(Name::new(&map.get(&Name::new(&name.database, "").key())?.database, &name.table));
+    map.get(&name.key()).cloned().or_else(of_database).unwrap_or_else(|| name.clone())
+}
+
+fn one_target(a: &Name, b: &Name, target: &Name) -> Error {
+    Error::Config(format!(
+        "{a} and {b} have one target, {target}. Give {a} another one in [[syncer.route]], or filter it out"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use binlog_catalog::Table;
+
+    use super::*;
+
+    fn name(text: &str) -> Name {
+        let (database, table) = text.split_once('.').unwrap_or((text, ""));
+        Name::new(database, table)
+    }
+
+    #[test]
+    fn no_pair_of_routes_gives_two_tables_one_name() {
+        let tables = ["a.x", "a.y", "b.x", "b.y", "c.x"].map(name);
+        let all = |names: &[Name]| -> Vec<_> {
+            names.iter().flat_map(|a| names.iter().map(|b| (a.clone(), b.clone()))).collect()
+        };
+        let pairs = [all(&tables), all(&["A", "b", "c"].map(name))].concat();
+        let mut accepted = 0;
+        for chosen in pairs.iter().flat_map(|a| pairs.iter().map(|b| vec![a.clone(), b.clone()])) {
+            let Ok(routes) = Routes::new(chosen) else { continue };
+            let mut targets: Vec<Name> =
+                tables.iter().filter_map(|table| Some(routes.own_target(table).ok()?.key())).collect();
+            targets.sort();
+            assert!(targets.windows(2).all(|pair| pair[0] != pair[1]), "{routes:?}");
+            accepted += usize::from(targets.len() == tables.len());
+        }
+        assert!(accepted > 50, "{accepted}");
+    }
+
+    #[test]
+    fn a_dropped_database_takes_its_own_tables_along_and_no_others() {
+        let routes = Routes::new(vec![(name("a.x"), name("b.z"))]).unwrap();
+        for (database, expected) in [("a", ["b.z", "a"].as_slice()), ("b", &["b.x"])] {
+            let table = TableRef {
+                schema: database.into(),
+                table: Arc::new(Table { name: "x".into(), ..Table::default() }),
+            };
+            let database = Arc::new(Database { name: database.into(), ..Database::default() });
+            let changes =
+                routes.changes_of(SchemaChange::DropDatabase { database, tables: vec![table] }).unwrap();
+            let dropped = changes.iter().map(|change| match change {
+                SchemaChange::DropDatabase { database, .. } => database.name.clone(),
+                change => Name::of(change.tables()[0]).to_string(),
+            });
+            assert_eq!(dropped.collect::<Vec<_>>(), expected);
+        }
+    }
+}

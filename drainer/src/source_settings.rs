@@ -1,0 +1,131 @@
+//! Validates the settings for copies and comparisons.
+
+use std::num::NonZeroU32;
+use std::time::Duration;
+
+use binlog_cli::{HostPort, ServerUrl, ServerUrlError};
+use binlog_database::MySqlDestination;
+use binlog_types::{ByteSize, parse_retention};
+
+use crate::config::Config;
+use crate::destination::decrypt;
+use crate::error::{Error, refuse};
+
+const TIDB_PORT: u16 = 4000;
+
+/// See the fields of [`Config`].
+#[derive(Clone, Debug)]
+pub(crate) struct SourceSettings {
+    pub(crate) server: MySqlDestination,
+    pub(crate) copy: bool,
+    pub(crate) compare_every: Option<Duration>,
+    pub(crate) compare_rate: Option<NonZeroU32>,
+    pub(crate) repair: bool,
+    pub(crate) repair_max_size: ByteSize,
+    pub(crate) repairs_per_day: u32,
+    /// Whether the operator defines the destination's tables.
+    pub(crate) has_own_definitions: bool,
+}
+
+impl SourceSettings {
+    /// `None`: there is no `-source`.
+    pub(crate) fn parse(
+        config: &Config,
+        env: &impl Fn(&str) -> Option<String>,
+    ) -> Result<Option<Self>, Error> {
+        let (source, syncer) = (&config.source, &config.syncer);
+        if source.url.is_empty() {
+            let flags = [
+                ("copy", config.copy),
+                ("compare-every", !config.compare_every.is_empty()),
+                ("repair", config.repair),
+            ];
+            return match flags.iter().find(|(_, is_set)| *is_set) {
+                Some((flag, _)) => {
+                    refuse(format!("-{flag} reads the tables of TiDB: add -source mysql://USER@HOST:PORT"))
+                }
+                None => Ok(None),
+            };
+        }
+        let conflicts = [
+            (
+                matches!(syncer.db_type.as_str(), "file" | "kafka"),
+                "-source needs a database as the destination",
+            ),
+            (
+                !config.cluster_dir.is_empty(),
+                "-source needs a cluster with PD: give -pd-urls, not -cluster-dir",
+            ),
+            (syncer.loopback_control, "-source does not work with -loopback-control: a copy would flow back"),
+            (
+                config.copy && config.initial_commit_ts > Some(-1),
+                "-copy chooses the start itself: remove -initial-commit-ts",
+            ),
+        ];
+        if let Some((_, text)) = conflicts.iter().find(|(is_set, _)| *is_set) {
+            return refuse(*text);
+        }
+        let (user, HostPort { host, port }) = match ServerUrl::parse(&source.url, TIDB_PORT) {
+            Ok(url) if !url.user.is_empty() => (url.user, url.address),
+            Err(ServerUrlError::Password) => {
+                return refuse(
+                    "-source must not contain a password, because others can see it. Set password in [source]",
+                );
+            }
+            _ => {
+                return refuse("-source names an account and a server of TiDB: write mysql://USER@HOST:PORT");
+            }
+        };
+        let password = decrypt("source.encrypted_password", &source.encrypted_password, env)?
+            .unwrap_or_else(|| source.password.clone());
+        let every = config.compare_every.trim();
+        // Without a unit, the number would be days.
+        let compare_every =
+            parse_retention(every).ok().filter(|time| !time.is_zero() && every.parse::<u64>().is_err());
+        if compare_every.is_none() && !every.is_empty() {
+            return refuse(format!("invalid compare-every {every:?}: write a duration such as 24h"));
+        }
+        Ok(Some(SourceSettings {
+            server: MySqlDestination {
+                host,
+                port,
+                user,
+                password,
+                tls: source.security.clone(),
+                ..MySqlDestination::default()
+            },
+            copy: config.copy,
+            compare_every,
+            compare_rate: NonZeroU32::new(config.compare_rate),
+            repair: config.repair,
+            repair_max_size: config.repair_max_size,
+            repairs_per_day: config.repairs_per_day,
+            has_own_definitions: !syncer.sync_ddl || syncer.to.sync_mode == 2,
+        }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn wrong_use_says_what_to_do() {
+        for (flags, advice) in [
+            ("-copy", "add -source"),
+            ("-repair", "add -source"),
+            ("-source tidb:4000", "write mysql://"),
+            ("-source mysql://u:secret@h", "Set password in [source]"),
+            ("-source mysql://u@h -copy -initial-commit-ts 5", "remove -initial-commit-ts"),
+            ("-source mysql://u@h -compare-every 24", "such as 24h"),
+            ("-source mysql://u@h -dest-db-type file", "needs a database"),
+            ("-source mysql://u@h -loopback-control", "flow back"),
+        ] {
+            let config: Config =
+                crate::PROGRAM.load(flags.split(' ').map(Into::into).collect::<Vec<_>>(), |_| None).unwrap();
+            let error = SourceSettings::parse(&config, &|_| None).unwrap_err().to_string();
+            assert!(error.contains(advice), "{flags}: {error}");
+            assert!(!format!("{error} {config:?}").contains("secret"));
+        }
+    }
+}

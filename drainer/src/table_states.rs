@@ -1,0 +1,272 @@
+//! What the drainer has found out about each table, and which copies and comparisons wait. Names are the source's.
+//!
+//! The states are in `tables.json` in the data directory. Without that file, a replica is still right, but unproven.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use binlog_catalog::{Ddl, SchemaChange, Table};
+use binlog_monitor::TableReport;
+use binlog_types::CommitTs;
+use parking_lot::{Mutex, MutexGuard};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::error::Error;
+use crate::name::Name;
+
+/// The version of this file's format, and of the journal's.
+pub(crate) const VERSION: u32 = 1;
+
+/// Who wants a copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum CopyOrder {
+    Operator,
+    Repair,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CompareOrder {
+    /// The comparison must be at this position or a later one.
+    pub(crate) at: CommitTs,
+    /// Copy the table if it differs.
+    pub(crate) repairs: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct TableState {
+    pub(crate) name: Name,
+    pub(crate) copy: Option<CopyOrder>,
+    pub(crate) comparison: Option<CompareOrder>,
+    pub(crate) equal_as_of: Option<CommitTs>,
+    pub(crate) copied_as_of: Option<CommitTs>,
+    /// What the last comparison has found, and where.
+    pub(crate) differences: Option<(CommitTs, Vec<String>)>,
+    /// Why the last copy or comparison has failed.
+    pub(crate) problem: Option<String>,
+    /// When the drainer last looked after one of its doubts.
+    pub(crate) tried_at: CommitTs,
+    /// When the drainer has begun to copy it without an order, within a day.
+    pub(crate) repairs: Vec<CommitTs>,
+    /// The destination has changed values of the last copy. Another one would not be better.
+    pub(crate) is_lossy: bool,
+    /// Its last DDL in this run.
+    #[serde(skip)]
+    pub(crate) changed_at: CommitTs,
+    /// The progress of its copy or comparison.
+    #[serde(skip)]
+    pub(crate) activity: Option<String>,
+}
+
+impl TableState {
+    pub(crate) fn order_comparison(&mut self, at: CommitTs, repairs: bool) {
+        let earlier = self.comparison.unwrap_or_default();
+        self.comparison = Some(CompareOrder { at: at.max(earlier.at), repairs: repairs || earlier.repairs });
+    }
+
+    fn report(&self, with_keys: bool) -> TableReport {
+        TableReport {
+            table: self.name.to_string(),
+            equal_as_of: self.equal_as_of,
+            copied_as_of: self.copied_as_of,
+            differs_as_of: self.differences.as_ref().map(|(at, _)| *at),
+            differences: self
+                .differences
+                .iter()
+                .filter(|_| with_keys)
+                .flat_map(|(_, lines)| lines.clone())
+                .collect(),
+            problem: self.problem.clone(),
+            activity: self.activity.clone(),
+            awaits_copy: self.copy.is_some(),
+            awaits_comparison: self.comparison.map(|order| order.at),
+        }
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct States {
+    /// By [`Name::key`].
+    pub(crate) tables: BTreeMap<Name, TableState>,
+    /// The last DDL that the sink has got. A run after a crash sees some again.
+    pub(crate) last_ddl: CommitTs,
+    /// When the schedule last ordered a comparison.
+    pub(crate) scheduled_at: CommitTs,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Saved {
+    version: u32,
+    last_ddl: CommitTs,
+    scheduled_at: CommitTs,
+    tables: Vec<TableState>,
+}
+
+/// Parses JSON that has the field `version`.
+pub(crate) fn parse_versioned<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+    let json: serde_json::Value = serde_json::from_str(text).map_err(|error| error.to_string())?;
+    if json["version"].as_u64() > Some(VERSION.into()) {
+        return Err(format!("a later version of this program has written it, in format {}", json["version"]));
+    }
+    serde_json::from_value(json).map_err(|error| error.to_string())
+}
+
+impl States {
+    pub(crate) fn entry(&mut self, name: &Name) -> &mut TableState {
+        self.tables
+            .entry(name.key())
+            .or_insert_with(|| TableState { name: name.clone(), ..TableState::default() })
+    }
+
+    /// Returns whether more has changed than the positions of the DDL.
+    fn follow(&mut self, ddl: &Ddl) -> bool {
+        let (mut renamed, mut has_changed) = (Vec::new(), false);
+        let is_new = ddl.commit_ts > self.last_ddl;
+        for change in &ddl.changes {
+            match change {
+                SchemaChange::RenameTable { before, after } if is_new => {
+                    let state = self.tables.remove(&Name::of(before).key());
+                    renamed.extend(state.map(|state| TableState {
+                        name: Name::of(after),
+                        activity: None,
+                        ..state
+                    }));
+                }
+                SchemaChange::DropTable(_) | SchemaChange::DropDatabase { .. } if is_new => {
+                    for table in change.tables() {
+                        has_changed |= self.tables.remove(&Name::of(table).key()).is_some();
+                    }
+                }
+                // The destination converts the values by its own rules.
+                SchemaChange::AlterTable { before, after }
+                    if converts_values(&before.table, &after.table) =>
+                {
+                    self.entry(&Name::of(after)).order_comparison(ddl.commit_ts, true);
+                    has_changed = true;
+                }
+                _ => {}
+            }
+        }
+        has_changed |= !renamed.is_empty();
+        self.tables.extend(renamed.into_iter().map(|state| (state.name.key(), state)));
+        for table in ddl.changes.iter().flat_map(SchemaChange::tables) {
+            self.tables.entry(Name::of(table).key()).and_modify(|state| state.changed_at = ddl.commit_ts);
+        }
+        self.last_ddl = self.last_ddl.max(ddl.commit_ts);
+        has_changed
+    }
+}
+
+fn converts_values(before: &Table, after: &Table) -> bool {
+    // TiDB gives a converted column a new id, also when the same statement renames it.
+    let is_gone = |old: &&binlog_catalog::Column| after.columns.iter().all(|new| new.id != old.id);
+    after.columns.iter().any(|new| {
+        let old = before.columns.iter().find(|old| old.id == new.id).or_else(|| before.column(&new.name));
+        old.or_else(|| before.columns.iter().find(is_gone)).is_some_and(|old| !old.is_compatible_with(new))
+    })
+}
+
+#[derive(Debug)]
+pub(crate) struct TableStates {
+    path: PathBuf,
+    states: Mutex<States>,
+    /// What the file has.
+    saved: Mutex<States>,
+}
+
+impl TableStates {
+    /// Starts without states.
+    pub(crate) fn new(data_dir: &Path) -> Self {
+        TableStates { path: data_dir.join("tables.json"), states: Mutex::default(), saved: Mutex::default() }
+    }
+
+    pub(crate) fn load(&self) -> Result<(), Error> {
+        let text = match std::fs::read_to_string(&self.path) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
+            text => text.map_err(Error::file("read", &self.path))?,
+        };
+        let Saved { last_ddl, scheduled_at, tables, .. } = parse_versioned(&text).map_err(|why| {
+            Error::Config(format!(
+                "cannot read {}: {why}. Delete it, and compare the tables again",
+                self.path.display()
+            ))
+        })?;
+        let states = States {
+            tables: tables.into_iter().map(|state| (state.name.key(), state)).collect(),
+            last_ddl,
+            scheduled_at,
+        };
+        self.saved.lock().clone_from(&states);
+        *self.lock() = states;
+        Ok(())
+    }
+
+    /// Writes the file, if the states have changed.
+    pub(crate) fn save(&self) -> Result<(), Error> {
+        let mut saved = self.saved.lock();
+        let changed = Some(self.lock()).filter(|states| **states != *saved).map(|states| states.clone());
+        let Some(states) = changed else { return Ok(()) };
+        let tables = states.tables.values().cloned().collect();
+        let file =
+            Saved { version: VERSION, last_ddl: states.last_ddl, scheduled_at: states.scheduled_at, tables };
+        let write = || binlog_disk::replace_file(&self.path, &serde_json::to_vec(&file)?);
+        write().map_err(Error::file("write", &self.path))?;
+        *saved = states;
+        Ok(())
+    }
+
+    pub(crate) fn lock(&self) -> MutexGuard<'_, States> {
+        self.states.lock()
+    }
+
+    /// Reads or changes the state of a table. `None`: a DDL has dropped or renamed it.
+    pub(crate) fn with<T>(&self, name: &Name, visit: impl FnOnce(&mut TableState) -> T) -> Option<T> {
+        self.lock().tables.get_mut(&name.key()).map(visit)
+    }
+
+    /// Notes a DDL, before the sink gets it.
+    pub(crate) fn follow(&self, ddl: &Ddl) -> Result<(), Error> {
+        let has_changed = self.lock().follow(ddl);
+        if has_changed { self.save() } else { Ok(()) }
+    }
+
+    /// The keys of differing rows are the users' data, so only guarded endpoints ask for them.
+    pub(crate) fn reports(&self, with_keys: bool) -> Vec<TableReport> {
+        self.lock().tables.values().map(|state| state.report(with_keys)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use binlog_catalog::TableRef;
+
+    use super::*;
+
+    #[test]
+    fn version_1_opens_and_an_order_follows_its_table_once() {
+        let path = binlog_testkit::fixtures::testdata_dir().join("formats/tables-1.json");
+        let states = TableStates { path, ..TableStates::new(Path::new("")) };
+        states.load().unwrap();
+        let table = |name: &str| TableRef {
+            schema: "shop".into(),
+            table: Table { name: name.into(), ..Table::default() }.into(),
+        };
+        let rename = |from, to| SchemaChange::RenameTable { before: table(from), after: table(to) };
+        let swap = binlog_snapshot::ddl_of(
+            CommitTs::new(100),
+            vec![rename("orders", "log"), rename("log", "orders")],
+        );
+        assert!(states.lock().follow(&swap));
+        assert!(!states.lock().follow(&swap));
+        let [log, orders] = &states.reports(true)[..] else { panic!("{states:?}") };
+        assert!(log.awaits_copy && log.differences == ["missing: id = 1"], "{log:?}");
+        assert!(
+            orders.awaits_comparison.is_some() && orders.equal_as_of == Some(CommitTs::new(30)),
+            "{orders:?}"
+        );
+        assert!(states.reports(false)[0].differences.is_empty());
+        assert!(parse_versioned::<Name>(r#"{"version": 2}"#).unwrap_err().contains("a later version"));
+    }
+}

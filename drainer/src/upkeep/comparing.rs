@@ -1,0 +1,122 @@
+//! Compares a table in the source and in the destination at one position, while both are written.
+
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use binlog_snapshot::{Comparison, Side};
+use binlog_types::{Backoff, CommitTs, Doubt, DoubtCause};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::access::{Access, expect_no_ddl};
+use super::failure::Failure;
+use super::progress::{Progress, show};
+use super::repairs;
+use super::schema::Schema;
+use crate::name::Name;
+use crate::table_states::{CompareOrder, CopyOrder};
+
+const MAX_ATTEMPTS: u32 = 5;
+/// How long the destination may take to open a snapshot, while the replication waits.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(5);
+/// A DDL of another table that takes this long may be waiting for our locks, through a foreign key.
+const MAX_DDL_WAIT: Duration = Duration::from_secs(1);
+
+/// Carries out an order, and notes the result. `schema` is that of the last comparison.
+pub(super) async fn run(
+    access: &Access,
+    schema: &mut Schema,
+    name: &Name,
+    order: CompareOrder,
+) -> Result<(), Failure> {
+    let mut backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(5));
+    let mut attempts = 1;
+    let (position, mut differences) = loop {
+        match Box::pin(attempt(access, schema, name, order.at)).await {
+            Err(Failure::Passing(why) | Failure::Outdated(why)) if attempts < MAX_ATTEMPTS => {
+                tracing::info!(table = %name, why, "trying the comparison again")
+            }
+            result => break result?,
+        }
+        attempts += 1;
+        sleep(backoff.next_pause()).await;
+    };
+    let (tables, target) = (&access.context.tables, access.context.settings.routes.target(name));
+    if differences.is_empty() {
+        tracing::info!(table = %name, %position, "the table is equal");
+        let is_lossy = tables.with(name, |state| std::mem::take(&mut state.is_lossy)).unwrap_or(false);
+        access
+            .doubts
+            .settle(&target.to_string(), position, |doubt| repairs::ends_if_equal(doubt, position, is_lossy));
+        tables.with(name, |state| {
+            (state.equal_as_of, state.differences, state.problem) = (Some(position), None, None)
+        });
+        return Ok(access.doubts.save().await?);
+    }
+    let purpose = access.purpose(name);
+    differences.extend(purpose.map(|purpose| format!("this may be on purpose: {purpose}")));
+    if purpose.is_none() {
+        access.doubts.add(Doubt::new(
+            (&target.database, &target.table),
+            position,
+            DoubtCause::Differs,
+            "a comparison has found a difference",
+        ));
+    }
+    tables.with(name, |state| {
+        (state.differences, state.problem) = (Some((position, differences)), None);
+        if order.repairs
+            && purpose.is_none()
+            && repairs::take_turn(state, position, access.settings.repairs_per_day)
+        {
+            state.copy.get_or_insert(CopyOrder::Repair);
+        }
+    });
+    Ok(access.doubts.save().await?)
+}
+
+async fn attempt(
+    access: &Access,
+    schema: &mut Schema,
+    name: &Name,
+    earliest: CommitTs,
+) -> Result<(CommitTs, Vec<String>), Failure> {
+    let context = &access.context;
+    access.reach(access.hold(earliest.max(context.applied_through())).await?).await?;
+    let (mut reader, mut replica) = (access.reader().await?, Side::connect(&access.destination).await?);
+    let pause = access.pause().await;
+    let pinned = timeout(SNAPSHOT_TIMEOUT, replica.read_now()).await;
+    let (position, last_ddl) = (pause.position, context.tables.lock().last_ddl);
+    drop(pause);
+    pinned.map_err(|_| Failure::Passing("the destination does not answer".to_owned()))??;
+    if !reader.read_at(position).await? {
+        return Err(Failure::collected());
+    }
+    if schema.at <= last_ddl {
+        *schema = access.schema(position).await?;
+    }
+    let table = context.settings.routes.pair(schema.table(name)?)?;
+    expect_no_ddl(&mut reader, &[&table.source]).await?;
+    let expected_rows = reader.table_size(&table.source.schema, &table.source.table.name).await?.rows;
+    let (mut source, rows, mut unblocked_at) = (Side::Server(reader), AtomicU64::new(0), Instant::now());
+    let mut show = |text| {
+        if context.tables.lock().last_ddl <= context.applied_through() {
+            unblocked_at = Instant::now();
+        } else if unblocked_at.elapsed() > MAX_DDL_WAIT {
+            return Err(Failure::Outdated(
+                "a DDL in the destination may be waiting for the comparison".to_owned(),
+            ));
+        }
+        show(context, name, position, text)
+    };
+    let comparison = Comparison { table: &table, rate: access.settings.compare_rate, rows: &rows };
+    let progress = Progress { title: format!("comparing {name}"), rows: &rows, expected_rows };
+    let differences = progress.watch(Box::pin(comparison.run(&mut source, &mut replica)), &mut show).await;
+    // A snapshot of MySQL does not hide a DDL that came before the first read.
+    show("compared".to_owned())?;
+    let differences = differences?;
+    // Otherwise a side may be in the middle of its rows, and is only dropped.
+    if differences.is_empty() {
+        tokio::join!(source.close(), replica.close());
+    }
+    Ok((position, differences))
+}

@@ -1,0 +1,189 @@
+//! Creates empty tables, views and sequences in the destination. A sink does it, as for a DDL of the source.
+
+use binlog_catalog::{Ddl, Event, SchemaChange, Table, TableKind, TableRef};
+use binlog_database::Session;
+use binlog_database::names::{backtick, mysql_table};
+use binlog_sink::Sink;
+use binlog_snapshot::{SnapshotReader, TablePair, copy_statement, ddl_of, next_auto_increment};
+use binlog_types::CommitTs;
+
+use super::access::Access;
+use super::failure::Failure;
+use super::schema::Schema;
+use crate::name::Name;
+use crate::routes::Routes;
+
+/// Creates the databases of `schema`, and `objects` as they are at the reader's moment.
+pub(super) async fn create_all(
+    access: &Access,
+    reader: &mut SnapshotReader,
+    schema: &Schema,
+    objects: &[&TableRef],
+) -> Result<(), Failure> {
+    let mut creator = Creator::open(access, schema.at).await?;
+    let routes = &access.context.settings.routes;
+    for database in &schema.databases {
+        // A new TiDB has the empty database `test`, for which few accounts have privileges.
+        let ddl = ddl_of(schema.at, vec![SchemaChange::CreateDatabase(database.clone())]);
+        match creator.apply(routes, ddl).await {
+            Err(Failure::Lasting(why)) if objects.iter().all(|object| *object.schema != database.name) => {
+                tracing::warn!(
+                    database = database.name,
+                    why,
+                    "cannot create a database that gets no tables now"
+                );
+                creator = Creator::open(access, schema.at).await?;
+            }
+            result => result?,
+        }
+    }
+    let mut waiting = Vec::new();
+    for object in objects {
+        match reader.create_table_statement(&object.schema, &object.table.name).await.map_err(Failure::from) {
+            Err(Failure::Lasting(why)) if object.table.kind == TableKind::View => {
+                tracing::warn!(view = %Name::of(object), why, "left out a view that does not work in the source")
+            }
+            text => waiting.push((*object, text?)),
+        }
+    }
+    waiting.sort_by_key(|(object, _)| {
+        (object.table.kind == TableKind::Sequence, object.table.kind == TableKind::Table)
+    });
+    while let Some((object, text)) = take_next(&mut waiting) {
+        creator.create(reader, routes, object, text).await?;
+    }
+    creator.close().await
+}
+
+/// Takes the last object that uses no view which is still waiting.
+fn take_next<'a>(waiting: &mut Vec<(&'a TableRef, String)>) -> Option<(&'a TableRef, String)> {
+    let is_ready = |(object, text): &(&TableRef, String)| {
+        let is_used = |other: &TableRef| {
+            text.to_lowercase().contains(&format!(".{}", backtick(&other.table.name)).to_lowercase())
+        };
+        object.table.kind != TableKind::View
+            || !waiting.iter().any(|(other, _)| other.table.id != object.table.id && is_used(other))
+    };
+    let next = waiting.iter().rposition(is_ready).or(waiting.len().checked_sub(1))?;
+    Some(waiting.remove(next))
+}
+
+/// Creates the table `copy`, without foreign keys. If the replica has the right columns and keys, the copy gets its
+/// definition, so that its own indexes and options stay. Returns the columns that only the replica has.
+pub(super) async fn create_copy(
+    access: &Access,
+    reader: &mut SnapshotReader,
+    table: &TablePair,
+    copy: &Name,
+) -> Result<Vec<String>, Failure> {
+    let (source, target) = (Name::of(&table.source), Name::of(&table.target));
+    let text = reader.create_table_statement(&source.database, &source.table).await?;
+    let text = copy_statement(&text, &backtick(&source.table))
+        .ok_or_else(|| Failure::Lasting(format!("cannot read this definition: {text}")))?;
+    // A default may name a sequence, so the other routes count, too.
+    let mut routes = access.context.settings.routes.pairs();
+    routes.retain(|(from, _)| *from != source.key());
+    routes.push((source, copy.clone()));
+    let mut creator = Creator::open(access, reader.position().unwrap_or_default()).await?;
+    creator.session.create_database(&copy.database).await?;
+    creator.create(reader, &Routes::new(routes)?, &table.source, text.clone()).await?;
+    let session = &mut creator.session;
+    let mut columns = Vec::new();
+    if session.is_sqlite() {
+        let name =
+            session.text_literal(&binlog_database::names::sqlite_table_name(&target.database, &target.table));
+        columns.extend(
+            session
+                .fetch_texts(&format!("SELECT name FROM pragma_table_info({name})"))
+                .await?
+                .into_iter()
+                .flatten()
+                .flatten(),
+        );
+    } else if let Some(replica) = session.describe(&target.database, &target.table).await? {
+        let wanted = session.describe(&copy.database, &copy.table).await?.unwrap_or_default();
+        // Later DDLs name the source's partitions in a TiDB.
+        if has_all_of(&replica, &wanted) && !(session.is_tidb() && table.source.table.partitioned) {
+            let [new, old] = [copy, &target].map(|name| mysql_table(&name.database, &name.table));
+            session.execute(&format!("DROP TABLE {new}")).await?;
+            session.execute(&format!("CREATE TABLE {new} LIKE {old}")).await?;
+            raise_counter(session, &new, &text).await?;
+        } else {
+            tracing::info!(table = %target, "the copy gets the definition of the source");
+        }
+        columns.extend(replica.columns.into_iter().map(|column| column.name));
+    }
+    columns.retain(|name| table.source.table.column(name).is_none());
+    creator.close().await.map(|()| columns)
+}
+
+/// Whether a replica differs from `wanted` only by further indexes that refuse no row.
+fn has_all_of(replica: &Table, wanted: &Table) -> bool {
+    let keys = |table: &Table| {
+        table.indexes.iter().map(|index| (index.unique, index.columns.clone())).collect::<Vec<_>>()
+    };
+    let (found, needed) = (keys(replica), keys(wanted));
+    replica.columns == wanted.columns
+        && needed.iter().all(|key| found.contains(key))
+        && found.iter().all(|key| !key.0 || needed.contains(key))
+}
+
+/// Lets AUTO_INCREMENT continue above the ids that the source has used, also for deleted rows.
+async fn raise_counter(session: &mut Session, table: &str, create_table: &str) -> Result<(), Failure> {
+    if let Some(next) = next_auto_increment(create_table).filter(|_| !session.is_sqlite()) {
+        session.execute(&format!("ALTER TABLE {table} AUTO_INCREMENT = {next}")).await?;
+    }
+    Ok(())
+}
+
+struct Creator {
+    sink: Sink,
+    session: Session,
+    at: CommitTs,
+}
+
+impl Creator {
+    async fn open(access: &Access, at: CommitTs) -> Result<Self, Failure> {
+        Ok(Creator {
+            sink: Sink::open(&access.destination, access.sink_options()).await?,
+            session: access.session().await?,
+            at,
+        })
+    }
+
+    async fn apply(&mut self, routes: &Routes, ddl: Ddl) -> Result<(), Failure> {
+        let mut events = vec![Event::Ddl(ddl)];
+        routes.apply(&mut events)?;
+        Ok(Box::pin(self.sink.apply(events)).await?)
+    }
+
+    async fn create(
+        &mut self,
+        reader: &mut SnapshotReader,
+        routes: &Routes,
+        object: &TableRef,
+        text: String,
+    ) -> Result<(), Failure> {
+        let ddl = ddl_of(self.at, vec![SchemaChange::CreateTable(object.clone())]);
+        self.apply(routes, Ddl { schema: object.schema.to_string(), query: text.clone(), ..ddl }).await?;
+        let target = routes.target(&Name::of(object));
+        let quoted = mysql_table(&target.database, &target.table);
+        match object.table.kind {
+            TableKind::Table if !self.session.is_tidb() => {
+                raise_counter(&mut self.session, &quoted, &text).await?
+            }
+            TableKind::Sequence if self.session.has_table(&target.database, &target.table).await? => {
+                if let Some(next) = reader.next_of_sequence(&object.schema, &object.table.name).await? {
+                    self.session.fetch_texts(&format!("SELECT SETVAL({quoted}, {next})")).await?;
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    async fn close(self) -> Result<(), Failure> {
+        self.session.close().await;
+        Ok(self.sink.close().await?)
+    }
+}

@@ -1,0 +1,160 @@
+//! Copies all tables at one snapshot, before the replication begins there.
+//!
+//! Nobody reads these tables yet, so they get their names at once. DDLs after the snapshot come with the binlogs.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use binlog_catalog::{TableKind, TableRef};
+use binlog_types::{Backoff, CommitTs};
+use tokio::time::{Instant, sleep};
+
+use super::access::{Access, POLL_INTERVAL, expect_no_ddl};
+use super::failure::Failure;
+use super::journal::{Journal, Selection, Work};
+use super::progress::Progress;
+use super::schema::{Schema, has_rows};
+use super::{definitions, privileges};
+use crate::name::Name;
+
+const MAX_SNAPSHOTS: u32 = 3;
+
+/// Refuses a copy that cannot succeed. Writes nothing.
+pub(super) async fn check(access: &Access, is_resumed: bool) -> Result<(), Failure> {
+    access.reader().await?.close().await;
+    let schema = access.schema(access.now().await?).await?;
+    privileges::check(access, &Vec::from_iter(schema.objects.values())).await?;
+    if is_resumed { Ok(()) } else { survey(access, &schema).await.map(drop) }
+}
+
+/// Returns the snapshot that the destination has now. Waits as long as a server is down or full.
+pub(super) async fn run(access: &Access, journal: &mut Journal) -> Result<CommitTs, Failure> {
+    let context = &access.context;
+    while context.members.lock().is_empty() {
+        context.set_startup_wait("no pump is registered");
+        sleep(POLL_INTERVAL).await;
+    }
+    let (mut snapshots, mut backoff) = (1, Backoff::new(POLL_INTERVAL, Duration::from_secs(10)));
+    loop {
+        match Box::pin(attempt(access, journal)).await {
+            Ok(snapshot) => return Ok(snapshot),
+            Err(Failure::Passing(why) | Failure::Full(why)) => {
+                tracing::warn!(why, "the first copy waits");
+                context.set_startup_wait(format!("the first copy: {why}"));
+                sleep(backoff.next_pause()).await;
+            }
+            Err(Failure::Outdated(why)) if snapshots < MAX_SNAPSHOTS => {
+                tracing::warn!(why, "the first copy begins again");
+                snapshots += 1;
+                journal.discard(context).await?;
+            }
+            Err(why) => {
+                return Err(Failure::Lasting(format!(
+                    "the first copy has stopped, and the same command continues it: {why}"
+                )));
+            }
+        }
+    }
+}
+
+async fn attempt(access: &Access, journal: &mut Journal) -> Result<CommitTs, Failure> {
+    let (context, started_at) = (&access.context, Instant::now());
+    let selection = Some(Selection::of(&context.settings));
+    let schema = match journal.work {
+        Some(Work::First { snapshot, has_tables: true, .. }) if journal.selection == selection => {
+            if access.hold(snapshot).await? > snapshot {
+                return Err(Failure::collected());
+            }
+            tracing::info!(%snapshot, "continuing the first copy");
+            access.schema(snapshot).await?
+        }
+        _ => {
+            journal.discard(context).await?;
+            journal.selection = selection;
+            begin(access, journal).await?
+        }
+    };
+    context.set_start_position(schema.at);
+    let (mut reader, mut tables) = (access.reader_at(schema.at).await?, Vec::new());
+    for table in schema.tables() {
+        tables.push((
+            reader.table_size(&table.schema, &table.table.name).await?.rows,
+            context.settings.routes.pair(table)?,
+        ));
+    }
+    reader.close().await;
+    // A fill begins with the last tables, and the largest take longest.
+    tables.sort_by_key(|(rows, _)| *rows);
+    let (sizes, tables): (Vec<u64>, Vec<_>) = tables.into_iter().unzip();
+    let fill = access.fill(schema.at);
+    let progress =
+        Progress { title: "the first copy".to_owned(), rows: &fill.rows, expected_rows: sizes.iter().sum() };
+    let show = |text| {
+        context.set_startup_wait(text);
+        Ok(())
+    };
+    let doubts = progress.watch(Box::pin(fill.run(&tables)), show).await?;
+    for table in &tables {
+        let mut states = context.tables.lock();
+        let state = states.entry(&Name::of(&table.source));
+        state.copied_as_of = Some(schema.at);
+        state.is_lossy = doubts.iter().any(|doubt| Name::of(&table.target).is_in(doubt));
+    }
+    context.tables.save()?;
+    doubts.into_iter().for_each(|doubt| access.doubts.add(doubt));
+    let (rows, seconds) = (fill.rows.load(Ordering::Relaxed), started_at.elapsed().as_secs());
+    tracing::info!(tables = tables.len(), rows, seconds, snapshot = %schema.at, "the first copy is complete");
+    Ok(schema.at)
+}
+
+/// Takes a snapshot, and creates its tables.
+async fn begin(access: &Access, journal: &mut Journal) -> Result<Schema, Failure> {
+    let snapshot = access.hold(access.now().await?).await?;
+    let (schema, mut reader) = (access.schema(snapshot).await?, access.reader_at(snapshot).await?);
+    expect_no_ddl(&mut reader, &Vec::from_iter(schema.objects.values())).await?;
+    let (missing, undo) = survey(access, &schema).await?;
+    let work = |has_tables| Some(Work::First { snapshot, undo: undo.clone(), has_tables });
+    journal.save(&access.context, work(false)).await?;
+    tracing::info!(%snapshot, tables = missing.len(), "the first copy creates the tables");
+    access.context.set_startup_wait("the first copy: it creates the tables");
+    Box::pin(definitions::create_all(access, &mut reader, &schema, &missing)).await?;
+    reader.close().await;
+    journal.save(&access.context, work(true)).await?;
+    Ok(schema)
+}
+
+/// Returns the objects that the destination lacks, and the statements that would take the copy back.
+async fn survey<'a>(
+    access: &Access,
+    schema: &'a Schema,
+) -> Result<(Vec<&'a TableRef>, Vec<String>), Failure> {
+    let mut session = access.session().await?;
+    let (mut missing, mut undo, mut filled) = (Vec::new(), Vec::new(), Vec::new());
+    for object in schema.objects.values() {
+        let name = Name::of(&access.context.settings.routes.pair(object)?.target);
+        let quoted = session.quoted_table_name(&name.database, &name.table);
+        if !session.has_table(&name.database, &name.table).await? {
+            let kind = match object.table.kind {
+                TableKind::View => "VIEW",
+                TableKind::Sequence if session.has_sequences() => "SEQUENCE",
+                TableKind::Table | TableKind::Sequence => "TABLE",
+            };
+            undo.push(format!("DROP {kind} IF EXISTS {quoted}"));
+            missing.push(object);
+        } else if has_rows(&object) {
+            undo.push(format!(
+                "{} {quoted}",
+                if session.is_sqlite() { "DELETE FROM" } else { "TRUNCATE TABLE" }
+            ));
+            filled.extend(session.has_rows(&name.database, &name.table).await?.then(|| name.to_string()));
+        }
+    }
+    session.close().await;
+    if !filled.is_empty() {
+        let names = filled.join(", ");
+        return Err(Failure::Lasting(format!(
+            "these tables already have rows in the destination: {names}. Empty them or filter them out, or start without -copy"
+        )));
+    }
+    Ok((missing, undo))
+}

@@ -1,0 +1,260 @@
+//! Copies, compares and repairs the tables of a replica. docs/design/upkeep.md explains the method.
+//!
+//! One task does all of it, for one table at a time. It takes its orders from [`crate::table_states`].
+
+mod access;
+mod catch_up;
+mod comparing;
+mod definitions;
+mod failure;
+mod first_copy;
+mod journal;
+mod new_tables;
+pub(crate) mod orders;
+mod privileges;
+mod progress;
+mod repairs;
+mod schema;
+mod table_copy;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use binlog_database::{Destination, Session};
+use binlog_monitor::TableReport;
+use binlog_types::CommitTs;
+use tokio::time::{Instant, sleep};
+
+use self::access::{Access, POLL_INTERVAL};
+use self::failure::Failure;
+use self::journal::{Journal, Selection, Stage, Work};
+use self::schema::Schema;
+use crate::context::Context;
+use crate::error::Error;
+use crate::name::Name;
+use crate::table_states::{CompareOrder, States};
+
+/// How often to look at the doubts and the schedule, and how soon after a failure.
+const PLAN_INTERVAL: Duration = Duration::from_secs(1);
+const PLAN_RETRY_INTERVAL: Duration = Duration::from_secs(30);
+
+#[derive(Debug)]
+pub(crate) struct Upkeep {
+    access: Access,
+    journal: Journal,
+    needs_first_copy: bool,
+    /// No earlier run has applied a change above this.
+    started_at: CommitTs,
+}
+
+/// Names the missing privileges, if they may be why the destination does not open.
+pub(crate) async fn explain(context: &Arc<Context>) -> Option<Error> {
+    let access = Access::of(context).filter(|access| access.settings.copy)?;
+    first_copy::check(&access, true)
+        .await
+        .err()
+        .filter(|failure| matches!(failure, Failure::Lasting(_)))
+        .map(Error::from)
+}
+
+impl Upkeep {
+    /// Prepares the destination for the replication. Call this before the sink gets events. `None`: there is no `-source`.
+    pub(crate) async fn open(
+        context: &Arc<Context>,
+        destination: &Destination,
+        checkpoint: Option<CommitTs>,
+    ) -> Result<Option<Self>, Error> {
+        let access = Access::of(context);
+        let needs_first_copy =
+            checkpoint.is_none() && access.as_ref().is_some_and(|access| access.settings.copy);
+        if access.is_some() {
+            context.tables.load()?;
+        }
+        if checkpoint.is_none() {
+            *context.tables.lock() = States::default();
+        }
+        let mut journal = Journal::open(context, destination).await?;
+        if let Some(access) = access.as_ref().filter(|_| needs_first_copy) {
+            first_copy::check(access, journal.work.is_some()).await?;
+        } else {
+            Box::pin(finish_earlier_run(context, &mut journal, destination, checkpoint)).await?;
+        }
+        create_routed_databases(context, destination).await?;
+        let Some(access) = access else {
+            journal.discard(context).await?;
+            journal.close().await;
+            return Ok(None);
+        };
+        if !needs_first_copy {
+            Box::pin(follow_selection(&access, &mut journal, checkpoint)).await?;
+        }
+        Ok(Some(Upkeep { started_at: access.now().await?, access, journal, needs_first_copy }))
+    }
+
+    /// Runs until the drainer aborts it. Only a failure of the first copy ends it.
+    pub(crate) async fn run(mut self) -> Result<(), Error> {
+        let context = Arc::clone(&self.access.context);
+        if self.needs_first_copy {
+            let snapshot = first_copy::run(&self.access, &mut self.journal).await?;
+            context.first_copy.send_replace(Some(snapshot));
+            while context.checkpoint() < snapshot {
+                sleep(POLL_INTERVAL).await;
+            }
+            end_first_copy(&context, &mut self.journal).await?;
+        }
+        let (mut schema, mut plan_at, mut has_worked) = (Schema::default(), Instant::now(), true);
+        loop {
+            if Instant::now() >= plan_at {
+                let planned = Box::pin(self.plan())
+                    .await
+                    .inspect_err(|error| tracing::warn!(%error, "cannot plan comparisons and repairs"));
+                plan_at = Instant::now() + if planned.is_ok() { PLAN_INTERVAL } else { PLAN_RETRY_INTERVAL };
+            }
+            if let Some((name, comparison)) = self.next_order() {
+                Box::pin(self.carry_out(&mut schema, &name, comparison)).await;
+                has_worked = true;
+            } else if std::mem::take(&mut has_worked) {
+                schema = Schema::default();
+                self.clean_up().await;
+            } else {
+                sleep(4 * POLL_INTERVAL).await;
+            }
+        }
+    }
+
+    async fn plan(&mut self) -> Result<(), Error> {
+        let (context, every) = (&self.access.context, self.access.settings.compare_every);
+        let now = context.applied_through();
+        let is_due = |every| {
+            let states = context.tables.lock();
+            // A new round must not keep the last tables of a slow one waiting.
+            repairs::time_between(states.scheduled_at, now) >= every
+                && states.tables.values().all(|state| state.comparison.is_none())
+        };
+        if every.is_some_and(is_due) {
+            orders::compare(context, None).await?;
+            context.tables.lock().scheduled_at = now;
+        }
+        let planned = repairs::plan_all(&self.access).await;
+        context.tables.save().and(planned.map_err(Error::from))
+    }
+
+    /// The next table, with its comparison, or else for a copy. Copies go first, and of them the unfinished one.
+    fn next_order(&self) -> Option<(Name, Option<CompareOrder>)> {
+        let states = self.access.context.tables.lock();
+        let unfinished = match &self.journal.work {
+            Some(Work::Again(copy)) => states.tables.get(&copy.table.key()),
+            _ => None,
+        };
+        if let Some(state) =
+            unfinished.into_iter().chain(states.tables.values()).find(|state| state.copy.is_some())
+        {
+            return Some((state.name.clone(), None));
+        }
+        // Somebody may be waiting for the newest order.
+        let state =
+            states.tables.values().rev().max_by_key(|state| state.comparison.map(|order| order.at))?;
+        state.comparison.map(|order| (state.name.clone(), Some(order)))
+    }
+
+    async fn carry_out(&mut self, schema: &mut Schema, name: &Name, comparison: Option<CompareOrder>) {
+        let problem = match comparison {
+            Some(order) => {
+                let order = CompareOrder { at: order.at.max(self.started_at), ..order };
+                comparing::run(&self.access, schema, name, order)
+                    .await
+                    .err()
+                    .map(|why| format!("{}: {why}", TableReport::NOT_COMPARED))
+            }
+            None => table_copy::run(&self.access, &mut self.journal, name)
+                .await
+                .err()
+                .map(|why| format!("{}: {why}", TableReport::NOT_COPIED)),
+        };
+        self.access.context.tables.with(name, |state| {
+            state.activity = None;
+            // A newer order needs a newer snapshot.
+            state.comparison.take_if(|order| Some(*order) == comparison);
+            if let Some(problem) = problem {
+                tracing::warn!(table = %name, "{problem}");
+                state.copy.take_if(|_| comparison.is_none());
+                state.problem = Some(problem);
+            }
+        });
+    }
+
+    async fn clean_up(&mut self) {
+        let context = &self.access.context;
+        self.access.release().await;
+        let discarded = self.journal.discard(context).await.map_err(Error::from);
+        context.keep_binlogs_after(None);
+        if let Err(error) = context.tables.save().and(discarded) {
+            tracing::warn!(%error, "cannot clean up after a copy or a comparison");
+        }
+    }
+}
+
+/// Finishes the steps of a killed run that the replication cannot go on without.
+async fn finish_earlier_run(
+    context: &Context,
+    journal: &mut Journal,
+    destination: &Destination,
+    checkpoint: Option<CommitTs>,
+) -> Result<(), Failure> {
+    match &journal.work {
+        Some(Work::First { .. }) if checkpoint.is_some() => end_first_copy(context, journal).await,
+        Some(Work::First { .. }) => Err(Failure::Lasting(
+            "the first copy into this destination is not complete. Continue it with -source and -copy"
+                .to_owned(),
+        )),
+        Some(Work::Again(copy)) if matches!(copy.stage, Stage::Swapping { position, .. } if Some(position) == checkpoint) =>
+        {
+            tracing::info!(table = %copy.table, "finishing the swap of a copy");
+            // A RENAME of the killed run waits for its lock for at most a second.
+            sleep(Duration::from_secs(2)).await;
+            table_copy::finish_swap(context, journal, Session::open(destination).await?).await.map(drop)
+        }
+        _ => Ok(()),
+    }
+}
+
+/// The checkpoint must be saved before.
+async fn end_first_copy(context: &Context, journal: &mut Journal) -> Result<(), Failure> {
+    journal.forget_progress().await?;
+    journal.save(context, None).await
+}
+
+async fn create_routed_databases(context: &Context, destination: &Destination) -> Result<(), Failure> {
+    for database in context.settings.routes.databases_of_tables().collect::<std::collections::BTreeSet<_>>() {
+        let mut session = Session::open(destination).await?;
+        session.create_database(database).await?;
+        session.close().await;
+    }
+    Ok(())
+}
+
+/// Checks the source, and adds the tables that the filter or the routes have not selected before.
+async fn follow_selection(
+    access: &Access,
+    journal: &mut Journal,
+    checkpoint: Option<CommitTs>,
+) -> Result<(), Failure> {
+    match access.reader().await {
+        Err(Failure::Passing(why)) => {
+            tracing::warn!(why, "-source does not answer; the replication does not need it")
+        }
+        reader => reader?.close().await,
+    }
+    let selection = Some(Selection::of(&access.context.settings));
+    if journal.selection == selection {
+        return Ok(());
+    }
+    journal.discard(&access.context).await?;
+    if let Some(checkpoint) = checkpoint {
+        let added = new_tables::add(access, journal.selection.as_ref(), checkpoint).await;
+        access.release().await;
+        added?;
+    }
+    journal.selection = selection;
+    journal.save(&access.context, None).await
+}

@@ -1,0 +1,55 @@
+//! Finds the tables that a wider filter or another route adds to a replica.
+//!
+//! The destination gets them empty and in doubt. So their changes apply, and a repair brings their earlier rows.
+
+use binlog_catalog::doubt_about;
+use binlog_types::{CommitTs, DoubtCause};
+
+use super::access::Access;
+use super::failure::Failure;
+use super::journal::Selection;
+use super::schema::has_rows;
+use super::{definitions, privileges};
+use crate::name::Name;
+
+/// `earlier` is the selection of the last run with `-source`.
+pub(super) async fn add(
+    access: &Access,
+    earlier: Option<&Selection>,
+    checkpoint: CommitTs,
+) -> Result<(), Failure> {
+    let earlier = earlier.and_then(Selection::parse);
+    let schema = access.schema(access.hold(checkpoint).await?).await?;
+    let present = access.schema(access.now().await?).await?;
+    let (mut session, mut missing) = (access.session().await?, Vec::new());
+    for (key, object) in &schema.objects {
+        let (name, target) = (Name::of(object), access.context.settings.routes.pair(object)?.target);
+        let is_new = earlier.as_ref().is_some_and(|(filter, routes)| {
+            !filter.allows(&name.database, &name.table) || routes.target(&name) != Name::of(&target)
+        });
+        // A killed run may have renamed or dropped any other table after its checkpoint.
+        let is_lasting = schema.at == checkpoint
+            && present.objects.get(key).is_some_and(|now| now.table.id == object.table.id);
+        let is_missing =
+            (is_new || is_lasting) && !session.has_table(&target.schema, &target.table.name).await?;
+        missing.extend((is_missing && !access.settings.has_own_definitions).then_some(object));
+        if (is_new || is_missing) && has_rows(&object) {
+            access.doubts.add(doubt_about(
+                &target,
+                checkpoint,
+                DoubtCause::MissingRows,
+                "it was not replicated before",
+            ));
+        }
+    }
+    session.close().await;
+    if access.settings.has_own_definitions {
+        return Ok(access.doubts.save().await?);
+    }
+    privileges::check(access, &missing).await?;
+    access.doubts.save().await?;
+    let mut reader = access.reader_at(schema.at).await?;
+    Box::pin(definitions::create_all(access, &mut reader, &schema, &missing)).await?;
+    reader.close().await;
+    Ok(())
+}

@@ -1,0 +1,48 @@
+//! Checks the accounts in the source and the destination, before a copy writes anything.
+
+use binlog_catalog::{TableKind, TableRef};
+use binlog_database::{Destination, Grants, Session};
+
+use super::access::Access;
+use super::failure::Failure;
+use crate::name::Name;
+
+const OWN_TABLES: [&str; 6] = ["SELECT", "INSERT", "UPDATE", "DELETE", "CREATE", "DROP"];
+/// Without TRIGGER, a swap would not even see the triggers that it drops.
+const REPLICAS: [&str; 4] = ["ALTER", "INDEX", "REFERENCES", "TRIGGER"];
+
+/// Fails with all GRANT statements that are missing.
+pub(super) async fn check(access: &Access, objects: &[&TableRef]) -> Result<(), Failure> {
+    let settings = &access.context.settings;
+    let mut source = grants_in(&Destination::MySql(access.settings.server.clone())).await?;
+    let mut destination = grants_in(&access.destination).await?;
+    for table in ["tidb", "tidb_ddl_job"] {
+        source.require(&["SELECT"], "mysql", Some(table));
+    }
+    destination.require(&OWN_TABLES, &settings.checkpoint_schema, None);
+    for object in objects {
+        let (name, target) = (Name::of(object), settings.routes.pair(object)?.target);
+        source.require(&["SELECT"], &name.database, Some(&name.table));
+        destination.require(&[&OWN_TABLES[..], &REPLICAS].concat(), &target.schema, None);
+        if object.table.kind == TableKind::View {
+            source.require(&["SHOW VIEW"], &name.database, Some(&name.table));
+            destination.require(&["CREATE VIEW"], &target.schema, None);
+        }
+    }
+    let missing = [("source", source.missing()), ("destination", destination.missing())];
+    let advice = missing.iter().filter(|(_, grants)| !grants.is_empty());
+    let advice: Vec<String> =
+        advice.map(|(side, grants)| format!("Run in the {side}: {}", grants.join(" "))).collect();
+    if advice.is_empty() {
+        Ok(())
+    } else {
+        Err(Failure::Lasting(format!("a copy needs more privileges. {}", advice.join(" "))))
+    }
+}
+
+async fn grants_in(database: &Destination) -> Result<Grants, Failure> {
+    let mut session = Session::open(database).await?;
+    let grants = Grants::of(&mut session).await?;
+    session.close().await;
+    Ok(grants)
+}

@@ -1,0 +1,68 @@
+//! Shows how far a copy or a comparison is, and ends it when a DDL makes it useless.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use binlog_cli::time_left;
+use binlog_types::CommitTs;
+use tokio::time::{Instant, sleep};
+
+use super::access::POLL_INTERVAL;
+use super::failure::Failure;
+use crate::context::Context;
+use crate::name::Name;
+
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
+
+pub(super) struct Progress<'a> {
+    /// For example `copying shop.orders`.
+    pub(super) title: String,
+    pub(super) rows: &'a AtomicU64,
+    /// TiDB's estimate.
+    pub(super) expected_rows: u64,
+}
+
+impl Progress<'_> {
+    /// Runs `work`. Meanwhile `show` gets a text many times a second, and may end the work.
+    pub(super) async fn watch<T>(
+        self,
+        work: impl Future<Output = Result<T, binlog_snapshot::Error>>,
+        mut show: impl FnMut(String) -> Result<(), Failure>,
+    ) -> Result<T, Failure> {
+        tokio::pin!(work);
+        let (mut first, mut first_at, mut logged_at) = (0, Instant::now(), Instant::now());
+        loop {
+            let rows = self.rows.load(Ordering::Relaxed);
+            // The rows of earlier runs say nothing about the speed. A second pass begins at zero.
+            if first == 0 || rows < first {
+                (first, first_at) = (rows, Instant::now());
+            }
+            let text = match self.expected_rows {
+                all if all <= rows => format!("{}: {rows} rows", self.title),
+                all => format!(
+                    "{}: {rows} of about {all} rows{}",
+                    self.title,
+                    time_left(first_at.elapsed(), rows - first, all - first)
+                ),
+            };
+            if logged_at.elapsed() >= LOG_INTERVAL {
+                logged_at = Instant::now();
+                tracing::info!("{text}");
+            }
+            show(text)?;
+            tokio::select! {
+                result = &mut work => return Ok(result?),
+                () = sleep(POLL_INTERVAL) => {}
+            }
+        }
+    }
+}
+
+/// Shows the activity of a table. Fails if the replication has met a DDL of it above `after`.
+pub(super) fn show(context: &Context, name: &Name, after: CommitTs, activity: String) -> Result<(), Failure> {
+    let changed_at = context.tables.with(name, |state| {
+        state.activity = Some(activity);
+        state.changed_at
+    });
+    if changed_at.is_some_and(|at| at <= after) { Ok(()) } else { Err(Failure::ddl()) }
+}

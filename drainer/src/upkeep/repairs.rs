@@ -1,0 +1,189 @@
+//! Decides which tables in doubt the drainer compares or copies without an order.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use binlog_types::{CommitTs, Doubt, DoubtCause, Range, Ts};
+
+use super::access::Access;
+use super::failure::Failure;
+use crate::name::Name;
+use crate::table_states::{CopyOrder, TableState};
+
+const DAY: Duration = Duration::from_secs(24 * 3600);
+/// Nothing tells when BR has written its last file. So an import counts as running for this long.
+const IMPORT_TIME: Duration = Duration::from_secs(600);
+/// Pumps note a running import every two seconds.
+const IMPORT_SILENCE_MILLIS: u64 = 30_000;
+/// A doubt about more tables is left to the operator. The list of doubts could not name them all.
+const MAX_NAMED_TABLES: usize = 2000;
+
+pub(super) fn time_between(earlier: CommitTs, later: CommitTs) -> Duration {
+    Duration::from_millis(later.ts().physical().saturating_sub(earlier.ts().physical()))
+}
+
+/// Whether a doubt ends if the table is equal at `position`.
+pub(super) fn ends_if_equal(doubt: &Doubt, position: CommitTs, is_lossy: bool) -> bool {
+    match doubt.cause {
+        DoubtCause::Import => time_between(doubt.since, position) >= IMPORT_TIME,
+        // Unless the table is a copy, the cause may lie in its definition, and change later rows.
+        DoubtCause::Value => is_lossy,
+        DoubtCause::RenamedIntoFilter
+        | DoubtCause::DdlUnderWrites
+        | DoubtCause::Gap
+        | DoubtCause::MissingRows
+        | DoubtCause::Differs => true,
+        _ => false,
+    }
+}
+
+/// Counts a copy of the table, unless it has had `per_day` within a day.
+pub(super) fn take_turn(state: &mut TableState, now: CommitTs, per_day: u32) -> bool {
+    let has_turn = has_turn(state, now, per_day);
+    state.repairs.extend(has_turn.then_some(now));
+    has_turn
+}
+
+fn has_turn(state: &mut TableState, now: CommitTs, per_day: u32) -> bool {
+    state.repairs.retain(|at| time_between(*at, now) < DAY);
+    state.repairs.len() < per_day as usize
+}
+
+/// Orders what a doubt needs, if that is due. `repairs_differences` is `-repair`.
+fn plan(state: &mut TableState, doubt: &Doubt, now: CommitTs, repairs_differences: bool, per_day: u32) {
+    let needs_copy = match doubt.cause {
+        DoubtCause::Value | DoubtCause::Differs if state.is_lossy => return,
+        DoubtCause::Differs if repairs_differences => true,
+        DoubtCause::Value | DoubtCause::Definition | DoubtCause::RenamedIntoFilter => true,
+        DoubtCause::Import | DoubtCause::DdlUnderWrites | DoubtCause::Gap | DoubtCause::MissingRows => false,
+        _ => return,
+    };
+    // The pause between two attempts is as long as the doubt was old, so it doubles.
+    let tried_at = state.repairs.last().map_or(state.tried_at, |copied_at| state.tried_at.max(*copied_at));
+    let pause = time_between(doubt.since, tried_at).clamp(IMPORT_TIME, DAY);
+    let is_due = tried_at < doubt.since || time_between(tried_at, now) >= pause;
+    if !is_due || state.copy.is_some() || !has_turn(state, now, per_day) {
+        return;
+    }
+    state.tried_at = now;
+    if needs_copy {
+        state.repairs.push(now);
+        state.copy = Some(CopyOrder::Repair);
+    } else {
+        state.order_comparison(now, true);
+    }
+}
+
+/// Looks at all doubts, and orders what is due.
+pub(super) async fn plan_all(access: &Access) -> Result<(), Failure> {
+    let (context, settings) = (&access.context, &access.settings);
+    let mut doubts = access.doubts.list();
+    doubts.retain(|doubt| doubt.since <= context.applied_through());
+    if doubts.is_empty() || settings.repairs_per_day == 0 {
+        return Ok(());
+    }
+    let now = access.now().await?;
+    let is_import = |doubt: &Doubt| doubt.cause == DoubtCause::Import;
+    if doubts.iter().any(is_import) && is_importing(access, now).await? {
+        doubts.retain(|doubt| !is_import(doubt));
+    }
+    let mut by_table: BTreeMap<Name, Vec<Doubt>> = BTreeMap::new();
+    for doubt in doubts {
+        if doubt.table != Doubt::ANY {
+            by_table
+                .entry(context.settings.routes.source(&Name::new(&doubt.database, &doubt.table)))
+                .or_default()
+                .push(doubt);
+        } else if matches!(doubt.cause, DoubtCause::Import | DoubtCause::Gap) {
+            name_tables(access, &doubt).await?;
+        }
+    }
+    for (name, doubts) in by_table {
+        let mut states = context.tables.lock();
+        let state = states.entry(&name);
+        let mut planned = state.clone();
+        doubts
+            .iter()
+            .for_each(|doubt| plan(&mut planned, doubt, now, settings.repair, settings.repairs_per_day));
+        if planned != *state {
+            state.tried_at = planned.tried_at;
+            if access.purpose(&name).is_none() {
+                *state = planned;
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn is_importing(access: &Access, now: CommitTs) -> Result<bool, Failure> {
+    let after = Ts::compose(now.ts().physical().saturating_sub(IMPORT_SILENCE_MILLIS), 0).into();
+    let imports = access.context.cluster.registry.imports().await?;
+    Ok(imports.values().any(|import| import.doubt_in(Range { after, through: CommitTs::MAX }).is_some()))
+}
+
+/// Replaces a doubt about unknown tables with one about each table.
+async fn name_tables(access: &Access, doubt: &Doubt) -> Result<(), Failure> {
+    let (context, position) = (&access.context, access.context.applied_through());
+    let schema = access.schema(position).await?;
+    let names = schema.tables().into_iter().map(|table| context.settings.routes.target(&Name::of(table)));
+    let names: Vec<Name> = names.filter(|name| name.is_in(doubt)).collect();
+    if names.len() > MAX_NAMED_TABLES {
+        return Err(Failure::Lasting(format!(
+            "{} stands for too many tables. Run `binlogctl compare`, and then `binlogctl trust`",
+            doubt.name()
+        )));
+    }
+    // While we have the lock, no rename reaches the sink.
+    let states = context.tables.lock();
+    if states.last_ddl <= position {
+        for name in names {
+            access.doubts.add(Doubt::new(
+                (&name.database, &name.table),
+                position,
+                doubt.cause,
+                &doubt.reason,
+            ));
+        }
+        access.doubts.settle(&doubt.name(), position, |other| other.cause == doubt.cause);
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn minute(number: u64) -> CommitTs {
+        Ts::compose(60_000 * (number + 1), 0).into()
+    }
+
+    /// The minutes of two days in which the drainer begins something, if the doubt never ends.
+    fn attempts(cause: DoubtCause, mut state: TableState, since: impl Fn(u64) -> u64) -> Vec<u64> {
+        let begins = |now: &u64| {
+            plan(&mut state, &Doubt::new(("d", "t"), minute(since(*now)), cause, ""), minute(*now), false, 3);
+            state.copy.take().is_some() || state.comparison.take().is_some()
+        };
+        (0..2880).filter(begins).collect()
+    }
+
+    #[test]
+    fn repairs_do_not_load_the_source_without_end() {
+        let new = TableState::default;
+        assert_eq!(attempts(DoubtCause::Definition, new(), |_| 0), [0, 10, 20, 1440]);
+        assert_eq!(attempts(DoubtCause::Definition, new(), |now| now), [0, 1, 2, 1440, 1441, 1442]);
+        assert_eq!(
+            attempts(DoubtCause::Import, new(), |_| 0),
+            [0, 10, 20, 40, 80, 160, 320, 640, 1280, 2560]
+        );
+        assert!(attempts(DoubtCause::Value, TableState { is_lossy: true, ..new() }, |_| 0).is_empty());
+        for cause in [DoubtCause::Skip, DoubtCause::Differs, DoubtCause::Other] {
+            assert!(attempts(cause, new(), |_| 0).is_empty(), "{cause:?}");
+        }
+    }
+
+    #[test]
+    fn an_import_that_has_just_begun_stays_in_doubt() {
+        let doubt = Doubt::new(("d", "t"), minute(0), DoubtCause::Import, "");
+        assert_eq!([1, 10].map(|at| ends_if_equal(&doubt, minute(at), false)), [false, true]);
+    }
+}

@@ -1,0 +1,65 @@
+//! The replicated databases and tables at one moment, as TiKV has them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use binlog_catalog::{Database, TableKind, TableRef, meta};
+use binlog_cluster::{PdClient, SchemaSnapshot, TikvClient};
+use binlog_proto::store::ObjectKind;
+use binlog_types::CommitTs;
+
+use super::failure::Failure;
+use crate::name::Name;
+use crate::settings::Settings;
+
+#[derive(Debug, Default)]
+pub(super) struct Schema {
+    pub(super) at: CommitTs,
+    pub(super) databases: Vec<Arc<Database>>,
+    /// Tables, views and sequences, by [`Name::key`].
+    pub(super) objects: BTreeMap<Name, TableRef>,
+}
+
+pub(super) fn has_rows(object: &&TableRef) -> bool {
+    object.table.kind == TableKind::Table && !object.table.temporary
+}
+
+impl Schema {
+    pub(super) async fn read(pd: &PdClient, settings: &Settings, at: CommitTs) -> Result<Self, Failure> {
+        let snapshot = SchemaSnapshot::read(&TikvClient::new(pd.clone()), at.ts()).await;
+        let snapshot = snapshot
+            .map_err(|error| Failure::Passing(format!("cannot read the schema from TiKV: {error}")))?;
+        let unreadable = |error| Failure::Lasting(format!("cannot read the schema from TiKV: {error}"));
+        let filter = &settings.event_filter.table_filter;
+        let (mut schema, mut database) = (Schema { at, ..Schema::default() }, None::<Arc<str>>);
+        for object in &snapshot.objects {
+            if object.kind() == ObjectKind::Database {
+                let found = meta::parse_database(&object.json, snapshot.version).map_err(unreadable)?;
+                // A source that is itself a replica has a checkpoint. It must not replace ours.
+                let is_wanted = filter.needs_database(&found.name)
+                    && !found.name.eq_ignore_ascii_case(&settings.checkpoint_schema);
+                database = is_wanted.then(|| found.name.as_str().into());
+                schema.databases.extend(is_wanted.then(|| Arc::new(found)));
+            } else if let Some(database) = &database {
+                let table = Arc::new(meta::parse_table(&object.json, snapshot.version).map_err(unreadable)?);
+                if filter.allows(database, &table.name) {
+                    let table = TableRef { schema: Arc::clone(database), table };
+                    schema.objects.insert(Name::of(&table).key(), table);
+                }
+            }
+        }
+        Ok(schema)
+    }
+
+    pub(super) fn tables(&self) -> Vec<&TableRef> {
+        self.objects.values().filter(has_rows).collect()
+    }
+
+    pub(super) fn table(&self, name: &Name) -> Result<&TableRef, Failure> {
+        self.objects.get(&name.key()).filter(has_rows).ok_or_else(|| unknown_table(name))
+    }
+}
+
+pub(super) fn unknown_table(name: impl std::fmt::Display) -> Failure {
+    Failure::Lasting(format!("the source has no table {name}, or the drainer's filter leaves it out"))
+}

@@ -1,0 +1,124 @@
+//! `copy-table` and `compare`: gives a drainer the order, and waits for the result. The drainer goes on without us.
+
+use std::collections::HashMap;
+use std::io::Write as _;
+use std::time::Duration;
+
+use anyhow::{Context as _, bail, ensure};
+use binlog_cluster::{NodeKind, NodeStatus, Registry};
+use binlog_monitor::TableReport;
+use binlog_types::{Backoff, local_time};
+use hyper::Method;
+use tokio::time::Instant;
+
+use super::Config;
+use super::nodes::{find, request, table_path};
+
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The result of a comparison that ends with the exit code 3.
+#[derive(Debug, thiserror::Error)]
+#[error("the destination differs from the source")]
+pub(crate) struct Differs;
+
+pub(super) async fn copy(registry: &Registry, config: &Config) -> anyhow::Result<()> {
+    ensure!(config.table.contains('.'), "name the table as the source does: -table DB.TABLE");
+    let node = find(registry, NodeKind::Drainer, &config.node_id).await?;
+    let names = order(config, &node, "copy").await?;
+    for table in wait(config, &node, &names, |table| table.awaits_copy).await? {
+        if let Some(problem) =
+            table.problem.as_ref().filter(|text| !text.starts_with(TableReport::NOT_COMPARED))
+        {
+            bail!("{}: {problem}", table.table);
+        }
+        writeln!(std::io::stdout(), "{}: {}", table.table, table.result())?;
+    }
+    Ok(())
+}
+
+pub(super) async fn compare(registry: &Registry, config: &Config) -> anyhow::Result<()> {
+    let node = find(registry, NodeKind::Drainer, &config.node_id).await?;
+    let names = order(config, &node, "compare").await?;
+    ensure!(!names.is_empty(), "the drainer replicates no table with all its rows");
+    let (mut differs, mut failed) = (false, 0);
+    // The schedule may order the next comparison before we see the end of ours.
+    let mut orders = HashMap::new();
+    let is_open = |table: &TableReport| {
+        let ordered_at = *orders.entry(table.table.clone()).or_insert(table.awaits_comparison);
+        table.awaits_comparison.is_some() && table.equal_as_of.max(table.differs_as_of) < ordered_at
+    };
+    for mut table in wait(config, &node, &names, is_open).await? {
+        table.problem.take_if(|text| text.starts_with(TableReport::NOT_COPIED));
+        let result = match (&table.problem, table.differs_as_of) {
+            (Some(problem), _) => problem.clone(),
+            (None, Some(at)) => {
+                format!("differs as of {}\n  {}", local_time(at.ts()), table.differences.join("\n  "))
+            }
+            (None, None) => table.result(),
+        };
+        differs |= table.problem.is_none() && table.differs_as_of.is_some();
+        failed += usize::from(table.problem.is_some());
+        writeln!(std::io::stdout(), "{}: {result}", table.table)?;
+    }
+    ensure!(!differs, Differs);
+    ensure!(failed == 0, "{failed} of {} tables could not be compared", names.len());
+    Ok(())
+}
+
+/// Returns the tables for which the drainer has taken the order.
+async fn order(config: &Config, node: &NodeStatus, endpoint: &str) -> anyhow::Result<Vec<String>> {
+    let paths = match config.table.as_str() {
+        "" => vec![format!("/{endpoint}")],
+        list => binlog_cli::split_list(list).iter().map(|table| table_path(endpoint, table)).collect(),
+    };
+    let mut names = Vec::new();
+    for path in paths {
+        names.extend(serde_json::from_value::<Vec<String>>(
+            request(config, node, Method::PUT, &path).await?.data,
+        )?);
+    }
+    Ok(names)
+}
+
+/// Returns the first report of each table that is no longer `is_open`.
+async fn wait(
+    config: &Config,
+    node: &NodeStatus,
+    names: &[String],
+    mut is_open: impl FnMut(&TableReport) -> bool,
+) -> anyhow::Result<Vec<TableReport>> {
+    let mut results: Vec<Option<TableReport>> = vec![None; names.len()];
+    let (mut backoff, mut shown_at) =
+        (Backoff::new(Duration::from_millis(50), Duration::from_millis(500)), Instant::now());
+    while results.iter().any(Option::is_none) {
+        tokio::time::sleep(backoff.next_pause()).await;
+        let answer = request(config, node, Method::GET, "/tables")
+            .await
+            .context("the order stands, but its result is not known")?;
+        let tables: Vec<TableReport> = serde_json::from_value(answer.data)?;
+        let by_name: HashMap<String, &TableReport> =
+            tables.iter().map(|table| (table.table.to_lowercase(), table)).collect();
+        for (name, result) in names.iter().zip(&mut results).filter(|(_, result)| result.is_none()) {
+            *result = match by_name.get(&name.to_lowercase()) {
+                Some(table) => (!is_open(table)).then(|| TableReport::clone(table)),
+                None => Some(TableReport {
+                    table: name.clone(),
+                    problem: Some("it was dropped or renamed meanwhile".to_owned()),
+                    ..TableReport::default()
+                }),
+            };
+        }
+        if shown_at.elapsed() >= PROGRESS_INTERVAL {
+            shown_at = Instant::now();
+            let activity = tables.iter().find_map(|table| table.activity.clone());
+            let activity = activity.unwrap_or(format!("the drainer waits for {}", answer.message));
+            writeln!(
+                std::io::stderr(),
+                "{} of {} tables are done; {activity}",
+                results.iter().flatten().count(),
+                names.len()
+            )?;
+        }
+    }
+    Ok(results.into_iter().flatten().collect())
+}
