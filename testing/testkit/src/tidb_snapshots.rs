@@ -13,12 +13,14 @@ use crate::SqlServer;
 
 const SET_SNAPSHOT: &[u8] = b"SET SESSION tidb_snapshot = '";
 const READ_PRESENT_TS: &[u8] = b"SELECT CAST(@@tidb_current_ts AS UNSIGNED)";
+const ROW_ID: &str = "_tidb_rowid";
 const COM_QUERY: u8 = 3;
 
 /// What such a TiDB has.
 #[derive(Clone, Copy, Debug)]
 pub struct TidbSnapshots<'a> {
     /// The rows at these timestamps. A snapshot at any other one is an error, so a reader cannot be wrong by a tick.
+    /// A moment at `Ts::MAX` has the rows of all snapshots from `present` on.
     /// A session without a snapshot sees the last server. Start each with [`Self::VERSION`], and the same accounts.
     pub moments: &'a [(Ts, &'a SqlServer)],
     /// The timestamp of each new transaction. If a later moment exists, its rows were committed just afterwards.
@@ -94,7 +96,11 @@ impl Proxy {
                 }
                 request => match after(request, SET_SNAPSHOT) {
                     Some(digits) => Some(self.choose(timestamp(digits), &mut servers).await?),
-                    None => None,
+                    // MariaDB has no such column, and scans a table in one order anyway.
+                    None => after(request, b"")
+                        .and_then(|sql| std::str::from_utf8(sql).ok())
+                        .filter(|sql| sql.contains(ROW_ID))
+                        .map(|sql| sql.replace(ROW_ID, "NULL")),
                 },
             };
             let replacement = replacement.map(|sql| query(&sql));
@@ -109,7 +115,9 @@ impl Proxy {
         if snapshot < self.safe_point {
             return Ok("SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 8055".to_owned());
         }
-        let Some(index) = servers.iter().position(|(ts, _)| *ts == snapshot) else {
+        let Some(index) =
+            servers.iter().position(|(ts, _)| *ts == snapshot || *ts == Ts::MAX && snapshot >= self.present)
+        else {
             return Ok(signal(&format!("the test expects no snapshot at {snapshot}")));
         };
         let (_, mut server) = servers.swap_remove(index);

@@ -46,5 +46,6 @@ mod sqlite;
 mod support;
 mod table_copy;
 mod tour;
+mod upkeep;
 mod walk_through;
 mod without_stop;

@@ -16,6 +16,7 @@ mod scenario;
 mod site;
 mod under_writes;
 mod undo;
+mod upkeep;
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -46,6 +47,10 @@ fn main() -> anyhow::Result<ExitCode> {
             }
             let (needs, own) = (Needs { version: scenario.needs, program: None }, scenario.clone());
             trials.push(live.trial(mode, &scenario.name, needs, move |site| replicate::check(site, &own)));
+            if !scenario.name.starts_with("undo-") {
+                let (name, own) = (format!("upkeep_of_{}", scenario.name), scenario.clone());
+                trials.push(live.trial(mode, &name, needs, move |site| upkeep::scenario(site, &own)));
+            }
         }
         let tool = |name| Needs { program: Some(name), ..Needs::default() };
         trials.extend([
@@ -73,6 +78,11 @@ fn main() -> anyhow::Result<ExitCode> {
             live.trial(mode, "undo_under_writes", Needs::default(), undo::under_writes),
             live.trial(mode, "undo_of_every_type", Needs::default(), undo::every_type),
             live.trial(mode, "undo_scans_no_table", Needs::default(), undo::scans_no_table),
+            live.trial(mode, "upkeep_by_the_guide", Needs::default(), upkeep::by_the_guide),
+            live.trial(mode, "upkeep_under_faults", Needs::default(), upkeep::under_faults),
+            live.trial(mode, "upkeep_under_writes", Needs::default(), upkeep::under_writes),
+            live.trial(mode, "upkeep_with_routes", Needs::default(), upkeep::with_routes),
+            live.trial(mode, "upkeep_without_an_operator", Needs::default(), upkeep::without_an_operator),
             live.trial(mode, "bank_under_kill_9", Needs::default(), bank::survives_kills),
         ]);
     }
