@@ -21,6 +21,7 @@ mod readseq;
 mod readwhilewriting;
 mod reopen;
 mod tail;
+mod upkeep;
 
 use std::fmt::Write as _;
 
@@ -99,6 +100,10 @@ const BENCHMARKS: &[Benchmark] = &[
         about: "like restore-net, but the range inserts --num rows" },
     Benchmark { name: "undo", run: drain::undo, baseline: None,
         about: "reparo takes back an UPDATE of --num rows by column, beside a writer; then a raw loader writes the same rows" },
+    Benchmark { name: "copy", run: upkeep::copy, baseline: None,
+        about: "a drainer copies --num rows from the real cluster in $BINLOG_CLUSTER; then Dumpling and a parallel load do" },
+    Benchmark { name: "compare", run: upkeep::compare, baseline: None,
+        about: "a drainer compares --num rows of that cluster with their replica; then a plain SELECT reads both" },
 ];
 
 /// The benchmarks with these names, in this order.
