@@ -116,6 +116,7 @@ impl PartitionInfo {
         match self.kind {
             HASH => return self.hash_condition(table, index, sqlite),
             KEY => return self.key_condition(table, index, sqlite),
+            _ if sqlite && self.needs_more_than_bytes(table) => return None,
             _ => {}
         }
         if let columns @ [_, _, ..] = self.columns.as_deref().unwrap_or_default() {
@@ -172,6 +173,20 @@ impl PartitionInfo {
             }
             _ => None,
         }
+    }
+
+    /// Whether SQLite, which compares texts by their bytes, would put rows into other partitions.
+    fn needs_more_than_bytes(&self, table: &Table) -> bool {
+        let names = self
+            .columns
+            .iter()
+            .flatten()
+            .map(|name| name.original.as_str())
+            .chain([self.expr.trim_matches('`')]);
+        names.filter_map(|name| table.column(name)).any(|column| {
+            let has_other_order = is_wide_number(column) || column.ty.charset.starts_with("gb");
+            column.ty.collate.ends_with("_ci") || self.kind == RANGE && has_other_order
+        })
     }
 
     /// The condition for RANGE COLUMNS and LIST COLUMNS over several columns.
@@ -376,6 +391,21 @@ mod tests {
             delete_dropped_rows(&table(list), &table(none), true).unwrap(),
             ["DELETE FROM \"d.p\" WHERE (\"c\" IN (1) OR \"c\" IS NULL)"]
         );
+    }
+
+    #[test]
+    fn sqlite_does_not_guess_the_rows_of_a_collation() {
+        let json = r#"{"partition":{"type":1,"expr":"","columns":[{"O":"b"}],"definitions":[{"id":1,"name":{"O":"p"},"less_than":["'h'"]}]}}"#;
+        for (collate, is_known) in [("utf8mb4_bin", true), ("utf8mb4_general_ci", false)] {
+            let ty = ColumnType { collate: collate.to_owned(), ..ColumnType::varchar(9) };
+            let table = Table {
+                json: json.into(),
+                ..TableBuilder::new(TableId(1), "p", SchemaVersion(1)).column("b", ty).build()
+            };
+            let condition =
+                |sqlite| PartitionInfo::of(&table).unwrap().partition_condition(&table, 0, sqlite).is_some();
+            assert_eq!((condition(false), condition(true)), (true, is_known));
+        }
     }
 
     #[test]
