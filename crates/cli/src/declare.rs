@@ -183,6 +183,14 @@ impl Setting {
         Setting { default_is_value: false, ..self.default(default) }
     }
 
+    /// Shows a default, but leaves the field `None`. So the program can tell whether the user has given that value.
+    #[must_use]
+    pub const fn absent_means(self, default: &'static str) -> Self {
+        let mut setting = self.empty_means(default);
+        setting.flag.can_be_absent = true;
+        setting
+    }
+
     /// See [`Flag::repeatable`].
     #[must_use]
     pub const fn repeatable(self) -> Self {

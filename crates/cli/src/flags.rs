@@ -65,6 +65,8 @@ pub struct Flag {
     pub value_name: &'static str,
     /// The default as text. Empty: the value is absent unless the user sets it.
     pub default: &'static str,
+    /// Whether the field stays `None` in place of the default.
+    pub(crate) can_be_absent: bool,
     /// The text for the help, one or two sentences: what the setting changes for the user.
     pub help: &'static str,
     /// Whether a repeated flag adds to the list. Otherwise only the last value counts.
@@ -83,6 +85,7 @@ impl Flag {
             kind,
             value_name,
             default: "",
+            can_be_absent: false,
             help,
             repeatable: false,
             implied_value: "",

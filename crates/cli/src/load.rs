@@ -101,7 +101,7 @@ impl Program {
         }
 
         let mut table = Table::new();
-        for flag in self.flags().filter(|flag| !flag.default.is_empty()) {
+        for flag in self.flags().filter(|flag| !flag.default.is_empty() && !flag.can_be_absent) {
             self.set(&mut table, flag, flag.default, "default")?;
         }
         if let Some(path) = arguments.values.get("config") {
