@@ -298,7 +298,7 @@ fn write_string(bytes: &[u8], out: &mut Out<'_>) {
 
 /// Unpacks a time inside JSON. Its layout differs from that in columns: year (14 bits), month (4), day (5),
 /// hour (5), minute (6), second (6), microseconds (20), and 4 bits that are not needed.
-fn core_time(bits: u64) -> PackedTime {
+pub(super) fn core_time(bits: u64) -> PackedTime {
     let part = |shift: u32, width: u32| bits >> shift & ((1 << width) - 1);
     PackedTime {
         year: part(50, 14) as u16,

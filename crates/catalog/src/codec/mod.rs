@@ -7,6 +7,7 @@ mod decimal;
 mod float;
 mod json;
 mod json_build;
+mod json_mysql;
 mod json_scalars;
 mod reader;
 mod time;

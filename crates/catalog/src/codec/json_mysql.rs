@@ -1,0 +1,103 @@
+//! Converts TiDB's binary JSON to MySQL's: <https://dev.mysql.com/doc/dev/mysql-server/latest/json__binary_8h.html>.
+//!
+//! It chooses the smallest forms, as MySQL does. A replica finds the rows of a keyless table by these bytes.
+
+use super::json::{
+    ARRAY, DATE, DATETIME, DURATION, INT, JsonBinary, LITERAL, OBJECT, OPAQUE, TIMESTAMP, UINT, core_time,
+    for_each_element, u64_of,
+};
+use super::{CodecError, Duration};
+use crate::model::tp;
+
+// MySQL's other type codes are TiDB's. That of a small container is one below that of a large one.
+const INT16: u8 = 0x05;
+const UINT16: u8 = 0x06;
+const INT32: u8 = 0x07;
+const UINT32: u8 = 0x08;
+const MYSQL_OPAQUE: u8 = 0x0f;
+
+/// The key, the type and the body of an element.
+type Element<'a> = (Option<&'a [u8]>, u8, Vec<u8>);
+
+impl JsonBinary {
+    /// The value as MySQL stores it, with its type byte.
+    ///
+    /// # Errors
+    /// As [`JsonBinary::text`].
+    pub fn to_mysql(&self) -> Result<Vec<u8>, CodecError> {
+        self.validate()?;
+        let (type_code, mut body) = convert(self.type_code, &self.body)?;
+        body.insert(0, type_code);
+        Ok(body)
+    }
+}
+
+impl Duration {
+    /// The number by which MySQL stores a TIME.
+    pub fn pack(self) -> i64 {
+        let (seconds, micros) = ((self.nanos / 1_000_000_000).abs(), (self.nanos / 1000 % 1_000_000).abs());
+        let clock = (seconds / 3600) << 12 | (seconds / 60 % 60) << 6 | (seconds % 60);
+        (clock << 24 | micros) * self.nanos.signum()
+    }
+}
+
+fn convert(type_code: u8, body: &[u8]) -> Result<(u8, Vec<u8>), CodecError> {
+    let first = |type_code, len| (type_code, body.iter().copied().take(len).collect());
+    let time = |tp: u8, packed: u64| (MYSQL_OPAQUE, [&[tp, 8][..], &packed.to_le_bytes()].concat());
+    Ok(match type_code {
+        OBJECT | ARRAY => {
+            let mut elements: Vec<Element<'_>> = Vec::new();
+            for_each_element(type_code, body, |_, key, type_code, body| {
+                convert(type_code, body).map(|(type_code, body)| elements.push((key, type_code, body)))
+            })?;
+            elements.sort_by_key(|(key, ..)| key.map(|key| (key.len(), key)));
+            match container(&elements, 2) {
+                small if small.len() <= usize::from(u16::MAX) => (type_code - 1, small),
+                _ => (type_code, container(&elements, 4)),
+            }
+        }
+        INT if i16::try_from(u64_of(body)? as i64).is_ok() => first(INT16, 2),
+        INT if i32::try_from(u64_of(body)? as i64).is_ok() => first(INT32, 4),
+        UINT if u16::try_from(u64_of(body)?).is_ok() => first(UINT16, 2),
+        UINT if u32::try_from(u64_of(body)?).is_ok() => first(UINT32, 4),
+        DATE => time(tp::DATE, core_time(u64_of(body)?).pack()),
+        DATETIME => time(tp::DATETIME, core_time(u64_of(body)?).pack()),
+        TIMESTAMP => time(tp::TIMESTAMP, core_time(u64_of(body)?).pack()),
+        DURATION => time(tp::DURATION, Duration { nanos: u64_of(body)? as i64 }.pack() as u64),
+        // MySQL would print these bytes as they are, even if they are no text.
+        OPAQUE if body.first() == Some(&tp::VAR_STRING) => {
+            let text = JsonBinary { type_code, body: body.to_vec().into() }.text()?;
+            let string = JsonBinary::try_from(&serde_json::Value::from(text.trim_matches('"')))?;
+            (string.type_code, string.body.into())
+        }
+        OPAQUE => (MYSQL_OPAQUE, body.to_vec()),
+        _ => (type_code, body.to_vec()),
+    })
+}
+
+/// Writes an object or array whose counts and offsets have `width` bytes.
+fn container(elements: &[Element<'_>], width: usize) -> Vec<u8> {
+    let number = |number: usize, width| number.to_le_bytes().into_iter().take(width);
+    let keys = || elements.iter().filter_map(|(key, ..)| *key);
+    let start = 2 * width + keys().count() * (width + 2) + elements.len() * (width + 1);
+    let (mut entries, mut data) = (Vec::new(), Vec::<u8>::new());
+    for key in keys() {
+        entries.extend(number(start + data.len(), width).chain(number(key.len(), 2)));
+        data.extend(key);
+    }
+    for (_, type_code, body) in elements {
+        entries.push(*type_code);
+        if (LITERAL..=UINT32).contains(type_code) && body.len() <= width {
+            let sign = if *type_code == INT16 && body.last() > Some(&0x7f) { 0xff } else { 0 };
+            entries.extend(body.iter().copied().chain([sign; 4]).take(width));
+        } else {
+            entries.extend(number(start + data.len(), width));
+            data.extend(body);
+        }
+    }
+    number(elements.len(), width)
+        .chain(number(start + data.len(), width))
+        .chain(entries)
+        .chain(data)
+        .collect()
+}
