@@ -161,16 +161,19 @@ impl Applier {
     /// Submits the events of several batches together. Their memory stays reserved until they are durable.
     async fn submit(&mut self, mut batches: Vec<EventBatch>) -> Result<(), Error> {
         self.context.set_destination_busy(true);
-        let mut events: Vec<Event> = Vec::new();
+        let (mut events, mut doubts) = (Vec::new(), Vec::new());
         for batch in &mut batches {
             events.append(&mut batch.events);
+            doubts.extend_from_slice(&batch.remarks.doubts);
             self.queue.sink.add_remarks(
                 self.context.settings.routes.apply_to_remarks(std::mem::take(&mut batch.remarks))?,
             );
             self.context.metrics.skipped_events.inc_by(batch.skipped_count);
         }
         for event in &events {
-            if let (Event::Ddl(ddl), Some(_)) = (event, &self.context.settings.source) {
+            if let (Event::Ddl(ddl), Some(_), None) =
+                (event, &self.context.settings.source, &self.context.settings.binlog)
+            {
                 self.context.tables.follow(ddl)?;
             }
         }
@@ -178,6 +181,11 @@ impl Applier {
         let Some(last_batch) = batches.last() else { return Ok(()) };
         let (complete_through, schema_version) = (last_batch.complete_through, last_batch.schema_version);
         self.is_mid_transaction = last_batch.has_events_above;
+        if let Some(doubt) = self.doubt_to_stop_at(doubts, &events, complete_through).await? {
+            events.retain(|event| event.commit_ts() < doubt.since);
+            self.submit_events(events, CommitTs::ZERO, SchemaVersion(0), batches).await?;
+            return Err(Error::InDoubt(doubt));
+        }
         // The relay log drops a DDL that is not applied. But the operator may have made that change by hand.
         let is_skipped_ddl = |event: &Event| matches!(event, Event::Ddl(ddl) if ddl.changes.is_empty());
         if self.relay.is_some() && events.iter().any(is_skipped_ddl) {
@@ -194,6 +202,25 @@ impl Applier {
             };
         }
         self.submit_events(events, complete_through, schema_version, batches).await
+    }
+
+    async fn doubt_to_stop_at(
+        &mut self,
+        mut doubts: Vec<Doubt>,
+        events: &[Event],
+        through: CommitTs,
+    ) -> Result<Option<Doubt>, Error> {
+        let Some(accepted) =
+            self.context.settings.binlog.as_ref().map(|binlog| binlog.accepts_doubts_through)
+        else {
+            return Ok(None);
+        };
+        let (after, reached) =
+            (self.saved.commit_ts, events.last().map_or(through, Event::commit_ts).max(through));
+        doubts.extend(self.doubt_missing_binlogs(after));
+        doubts.extend(self.context.imports.lock().iter().filter(|import| import.since <= reached).cloned());
+        let checked = crate::doubt_guard::check(&mut self.queue.sink, doubts, events, accepted).await;
+        checked.map_err(|source| Error::ApplyFailed { after, source })
     }
 
     /// Submits the events that the relay log has held back, such as those of a large transaction. Does not move the
@@ -261,18 +288,21 @@ impl Applier {
     }
 
     /// Puts all tables in doubt if the drainer passes missing binlogs above `saved`, because an operator has accepted that.
-    fn doubt_missing_binlogs(&mut self, saved: CommitTs) {
+    /// Returns these doubts.
+    fn doubt_missing_binlogs(&mut self, saved: CommitTs) -> Vec<Doubt> {
         let state = &self.context.reader_state;
         let gaps = state.accepted_gaps().into_iter().filter(|gap| gap.gap.range.through > saved);
         let gaps = gaps.map(|gap| (gap.gap.range.after, format!("an operator has accepted the gap {gap}")));
         let stores = state.accepted_stores().into_iter().map(|(pump, watermark)| {
             (watermark, format!("an operator has accepted that pump {pump} has lost its store"))
         });
-        for (since, reason) in gaps.chain(stores) {
-            if self.doubted.insert(reason.clone()) {
-                self.queue.sink.doubts().add(Doubt::about_all(since, DoubtCause::Gap, reason));
-            }
+        let doubts = Vec::from_iter(
+            gaps.chain(stores).map(|(since, reason)| Doubt::about_all(since, DoubtCause::Gap, reason)),
+        );
+        for doubt in doubts.iter().filter(|doubt| self.doubted.insert(doubt.reason.clone())) {
+            self.queue.sink.doubts().add(doubt.clone());
         }
+        doubts
     }
 
     async fn save_checkpoint(&mut self, consistent: bool) -> Result<(), Error> {

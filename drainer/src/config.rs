@@ -11,8 +11,8 @@ use binlog_types::TlsConfig;
 use serde::Deserialize;
 
 use crate::groups::{
-    CHECKPOINT, COMPATIBILITY, COPY, DESTINATION, FILTER, HTTP, KAFKA, LOOPBACK, NODE, NOT_SUPPORTED, RELAY,
-    ROUTES, SOURCE,
+    CHECKPOINT, COMPATIBILITY, COPY, DESTINATION, FILTER, HTTP, KAFKA, LOOPBACK, MYSQL_BINLOG, NODE,
+    NOT_SUPPORTED, RELAY, ROUTES, SOURCE,
 };
 
 binlog_cli::settings! {
@@ -26,7 +26,7 @@ binlog_cli::settings! {
             cluster_dir: String = text("DIR"),
             /// Without a checkpoint, replicate the transactions that committed after this TSO. -1: from now
             /// on, even after a restore into the destination.
-            initial_commit_ts: Option<i64> = integer("TSO").empty_means("-1"),
+            initial_commit_ts: Option<i64> = integer("TSO").absent_means("-1"),
             /// Continue without binlogs that a pump has lost. Copy PUMP:AFTER-THROUGH from the error message.
             accept_gap: Vec<String> = list("GAP,…"),
             /// Read a pump although it has another store than before. Copy PUMP:UUID from the error message.
@@ -57,6 +57,14 @@ binlog_cli::settings! {
             repair_max_size: binlog_types::ByteSize = text("SIZE").default("10GiB"),
             /// Copy a table at most this often in a day without an order. 0: never.
             repairs_per_day: u32 = integer("N").default("3"),
+        }
+        MYSQL_BINLOG => {
+            /// Serve the binlog here. Clients log in with the user, password and TLS of `[syncer.to]`.
+            mysql_addr: String = text("HOST:PORT"),
+            /// The next file begins when one has this size.
+            mysql_file_size: binlog_types::ByteSize = text("SIZE").default("512MiB"),
+            /// Pass the tables in doubt up to this commit_ts. Copy it from the error message.
+            accept_doubts_through: u64 = integer("TSO").default("0"),
         }
         NODE => {
             /// The directory for this drainer's own files.
@@ -98,7 +106,7 @@ binlog_cli::settings! {
     #[serde(deny_unknown_fields)]
     pub struct Syncer {
         DESTINATION => {
-            /// mysql (also for MariaDB), tidb, sqlite, file or kafka.
+            /// mysql (also for MariaDB), tidb, sqlite, file, kafka or mysql-binlog.
             #[serde(deserialize_with = "binlog_cli::lower_case")]
             db_type: String = text("TYPE").name("dest-db-type").default("mysql"),
             /// The `[syncer.to]` section.
@@ -203,8 +211,8 @@ binlog_cli::settings! {
         DESTINATION => {
             /// The SQLite file, for -dest-db-type sqlite.
             path: String = text("FILE").name("dest-path"),
-            /// The directory of the binlog files, or s3://BUCKET/PREFIX, for -dest-db-type file. Default: the
-            /// data directory.
+            /// The directory of the binlog files, or s3://BUCKET/PREFIX, for -dest-db-type file. Also the
+            /// directory for mysql-binlog. Default: the data directory.
             dir: String = text("PATH").name("dest-dir"),
             /// Delete binlog files this long after their last write. Default: never.
             retention_time: i64 = in_file("DAYS"),

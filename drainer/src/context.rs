@@ -57,6 +57,10 @@ pub(crate) struct Context {
     /// The pumps that the stream reads.
     pub(crate) members: Mutex<Vec<Member>>,
     pub(crate) tables: TableStates,
+    /// The imports of this run that name no table.
+    pub(crate) imports: Mutex<Vec<Doubt>>,
+    /// How far MySQL's binlog is, if that is the destination.
+    pub(crate) binlog_tail: watch::Sender<binlog_sink::mysql_binlog::Tail>,
     pub(crate) pauses: mpsc::Sender<PauseRequest>,
     /// The snapshot of the first copy, once it is complete.
     pub(crate) first_copy: watch::Sender<Option<CommitTs>>,
@@ -102,6 +106,8 @@ impl Context {
         let context = Context {
             tables: TableStates::new(&settings.data_dir),
             members: Mutex::default(),
+            imports: Mutex::default(),
+            binlog_tail: watch::Sender::default(),
             pauses,
             first_copy: watch::Sender::default(),
             copy_snapshot: Mutex::default(),

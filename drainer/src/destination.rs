@@ -70,7 +70,7 @@ pub(crate) fn parse(
             return refuse("db-type is sqlite, but no file is named: set -dest-path, or path in [syncer.to]");
         }
         "sqlite" => binlog_database::Destination::Sqlite(PathBuf::from(&to.path)),
-        "file" | "pb" => return parse_files(to, data_dir).map(Output::Files),
+        "file" | "pb" | "mysql-binlog" => return parse_files(to, data_dir).map(Output::Files),
         "kafka" => return Ok(Output::Topic(Box::new(kafka::parse(to, data_dir, env)?))),
         other => return refuse_type(other),
     };
@@ -80,15 +80,17 @@ pub(crate) fn parse(
 fn refuse_type<T>(db_type: &str) -> Result<T, Error> {
     refuse(match db_type {
         "oracle" | "flash" => {
-            format!("db-type {db_type} is not supported yet; use mysql, tidb, sqlite, file or kafka")
+            format!(
+                "db-type {db_type} is not supported yet; use mysql, tidb, sqlite, file, kafka or mysql-binlog"
+            )
         }
-        other => format!("unknown db-type {other:?}; use mysql, tidb, sqlite, file or kafka"),
+        other => format!("unknown db-type {other:?}; use mysql, tidb, sqlite, file, kafka or mysql-binlog"),
     })
 }
 
 /// Refuses an unsupported db-type before the settings that belong to it are checked.
 pub(crate) fn check_type(db_type: &str) -> Result<(), Error> {
-    if matches!(db_type, "mysql" | "tidb" | "sqlite" | "file" | "pb" | "kafka") {
+    if matches!(db_type, "mysql" | "tidb" | "sqlite" | "file" | "pb" | "mysql-binlog" | "kafka") {
         Ok(())
     } else {
         refuse_type(db_type)

@@ -69,6 +69,9 @@ pub enum Error {
     /// The destination has failed while a copy was taking the place of its table.
     #[error("the swap of a copy may be half done. Start the drainer again, and it finishes the swap")]
     SwapUnfinished,
+    /// MySQL's binlog has reached a doubt.
+    #[error("MySQL's binlog stops before a table in doubt: {0}. To go on, start with -accept-doubts-through {since}, and give the clients a new snapshot of the table", since = .0.since)]
+    InDoubt(binlog_types::Doubt),
     /// The destination refused a change.
     #[error("cannot apply the binlogs after commit_ts {after}: {source}")]
     ApplyFailed {
@@ -127,6 +130,7 @@ impl Error {
             | Error::StreamFailed(_)
             | Error::Relay(_)
             | Error::SwapUnfinished
+            | Error::InDoubt(_)
             | Error::TaskPanicked(_) => 2,
             Error::Recovered { .. } => 3,
         }

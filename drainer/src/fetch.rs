@@ -58,7 +58,7 @@ async fn fetch(
             }
         }
     };
-    tokio::spawn(crate::imports::watch(Arc::clone(context), after));
+    crate::imports::watch(Arc::clone(context), after).await;
     // A start at the present enters the registry only as a saved checkpoint. See `registrar::check_first_start`.
     if context.settings.initial_commit_ts.is_some() {
         context.set_start_position(after);

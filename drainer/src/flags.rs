@@ -6,8 +6,8 @@ use binlog_cli::shared_flags::{LOG, TLS};
 
 use crate::config::Config;
 use crate::groups::{
-    CHECKPOINT, COMPATIBILITY, COPY, DESTINATION, FILTER, HTTP, KAFKA, LOOPBACK, NODE, NOT_SUPPORTED, RELAY,
-    ROUTES, SOURCE,
+    CHECKPOINT, COMPATIBILITY, COPY, DESTINATION, FILTER, HTTP, KAFKA, LOOPBACK, MYSQL_BINLOG, NODE,
+    NOT_SUPPORTED, RELAY, ROUTES, SOURCE,
 };
 
 /// All settings of `drainer`, for the command line, the environment and the configuration file.
@@ -36,6 +36,7 @@ pub const PROGRAM: Program = Program {
         SOURCE,
         DESTINATION,
         COPY,
+        MYSQL_BINLOG,
         KAFKA,
         CHECKPOINT,
         RELAY,

@@ -30,6 +30,8 @@ pub(crate) const COPY: Group = Group::new(
     ],
 );
 
+pub(crate) const MYSQL_BINLOG: Group = Group::new("MySQL's binlog", &[]);
+
 pub(crate) const ROUTES: Group = Group::new(
     "Routes",
     &[

@@ -34,6 +34,7 @@ pub(crate) fn router(context: ArcContext) -> Router {
         .route("/skip/{commit_ts}", put(skip))
         .route("/trust/{table}", put(trust))
         .route("/tables", get(tables))
+        .route("/locate/{place}", get(locate))
         .route("/copy/{table}", put(copy))
         .route("/compare", put(compare))
         .route("/compare/{table}", put(compare));
@@ -196,6 +197,15 @@ async fn copy(State(context): State<ArcContext>, Path(table): Path<String>) -> R
 
 async fn compare(State(context): State<ArcContext>, table: Option<Path<String>>) -> Response {
     order_response("comparison", orders::compare(&context, table.as_ref().map(|table| table.as_str())).await)
+}
+
+async fn locate(State(context): State<ArcContext>, Path(place): Path<String>) -> Response {
+    let found = tokio::task::spawn_blocking(move || crate::mysql_server::locate(&context, &place)).await;
+    let reply = match found.unwrap_or_else(|panic| Err(panic.to_string())) {
+        Ok(data) => Reply { message: "found".to_owned(), code: SUCCESS, data: Some(data) },
+        Err(message) => Reply { message, code: FAILURE, data: None },
+    };
+    json_response(serde_json::to_string_pretty(&reply))
 }
 
 fn order_response(work: &str, tables: Result<Vec<Name>, crate::Error>) -> Response {

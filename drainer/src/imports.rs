@@ -7,23 +7,28 @@ use binlog_types::{CommitTs, Range};
 
 use crate::context::Context;
 
-/// Runs until the drainer stops. The destination has everything through `after`.
+/// Looks once, and then in the background until the drainer stops. The destination has everything through `after`.
 pub(crate) async fn watch(context: Arc<Context>, after: CommitTs) {
-    let Some(doubts) = context.doubts.get() else { return };
     // An operator may end a doubt, so each import counts only once.
     let mut doubted = HashSet::new();
-    let watch = async {
+    look(&context, after, &mut doubted).await;
+    tokio::spawn(context.stop.clone().run_until_cancelled_owned(async move {
         loop {
-            // The list of pumps comes from the same registry, and its task reports failures.
-            for (name, import) in context.cluster.registry.imports().await.unwrap_or_default() {
-                if let Some(doubt) = import.doubt_in(Range { after, through: CommitTs::MAX })
-                    && doubted.insert(name)
-                {
-                    doubts.add(doubt);
-                }
-            }
             tokio::time::sleep(context.settings.detect_interval).await;
+            look(&context, after, &mut doubted).await;
         }
-    };
-    context.stop.run_until_cancelled(watch).await;
+    }));
+}
+
+async fn look(context: &Context, after: CommitTs, doubted: &mut HashSet<String>) {
+    let Some(doubts) = context.doubts.get() else { return };
+    // The list of pumps comes from the same registry, and its task reports failures.
+    for (name, import) in context.cluster.registry.imports().await.unwrap_or_default() {
+        if let Some(doubt) = import.doubt_in(Range { after, through: CommitTs::MAX })
+            && doubted.insert(name)
+        {
+            context.imports.lock().push(doubt.clone());
+            doubts.add(doubt);
+        }
+    }
 }

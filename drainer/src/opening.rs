@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
+use binlog_cluster::{NodeKind, NodeState};
+use binlog_sink::mysql_binlog::{Definitions, Identity, Options};
 use binlog_sink::{Checkpoint, Sink, SinkOptions};
+use binlog_types::CommitTs;
 
 use crate::context::Context;
 use crate::destination::Output;
@@ -26,7 +29,7 @@ pub(crate) async fn open_sink(context: &Arc<Context>) -> Result<OpenSink, Error>
     let options = SinkOptions { observer, ..settings.sink_options(cluster.id, cluster.compares_bytes) };
     let sink = match &settings.destination {
         Output::Database(database) => Sink::open(database, options).await,
-        Output::Files(files) => Sink::open_files(files.clone()).await,
+        Output::Files(files) => Sink::open_files_as(files.clone(), binlog_options(context).await?).await,
         Output::Topic(topic) => {
             Sink::open_topic(kafka::of_cluster(topic.as_ref().clone(), cluster.id), &options).await
         }
@@ -41,7 +44,9 @@ pub(crate) async fn open_sink(context: &Arc<Context>) -> Result<OpenSink, Error>
     };
     context.doubts.get_or_init(|| sink.doubts().clone());
     let mut checkpoint = sink.checkpoint().await.map_err(Error::DestinationUnavailable)?;
-    if let (Some(Checkpoint { commit_ts, .. }), Some(initial)) = (checkpoint, settings.initial_commit_ts) {
+    if let (Some(Checkpoint { commit_ts, .. }), Some(initial)) = (checkpoint, settings.initial_commit_ts)
+        && commit_ts != initial.max(CommitTs::new(1))
+    {
         tracing::info!(checkpoint = %commit_ts, %initial, "initial-commit-ts is ignored, because there is a checkpoint");
     }
     let mut upkeep = None;
@@ -60,6 +65,29 @@ pub(crate) async fn open_sink(context: &Arc<Context>) -> Result<OpenSink, Error>
     // it.
     registrar::publish(context).await.map_err(Error::cluster("write to the registry"))?;
     Ok(OpenSink { sink, checkpoint, relay, upkeep })
+}
+
+async fn binlog_options(context: &Context) -> Result<Option<Options>, Error> {
+    let Context { settings, cluster, .. } = context;
+    let Some(binlog) = &settings.binlog else { return Ok(None) };
+    let pumps =
+        cluster.registry.list_readable(NodeKind::Pump).await.map_err(Error::cluster("list the pumps"))?;
+    let captures = pumps.iter().find(|pump| pump.state != NodeState::Offline).map(|pump| pump.captures());
+    let now = context.cluster_now().await.map_err(Error::cluster("get a timestamp"))?;
+    // A checkpoint of 0 would count as none.
+    let start = settings.initial_commit_ts.unwrap_or(now.into()).max(CommitTs::new(1));
+    Ok(Some(Options {
+        identity: Identity {
+            start,
+            captures,
+            settings: format!("cluster {}{}", cluster.id, binlog.selection),
+        },
+        definitions: Definitions::new(cluster.compares_bytes),
+        recycle_bin: settings.recycle_bin.clone(),
+        max_file_bytes: binlog.file_size.0,
+        accepts_doubts_through: binlog.accepts_doubts_through,
+        tail: context.binlog_tail.clone(),
+    }))
 }
 
 async fn open_relay(

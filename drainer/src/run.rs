@@ -23,7 +23,9 @@ use crate::metrics::Metrics;
 use crate::opening::{OpenSink, open_sink};
 use crate::reader_state::ReaderStateFile;
 use crate::settings::Settings;
-use crate::{Config, Error, action_log, fetch, pump_discovery, registrar, relay, report, serve};
+use crate::{
+    Config, Error, action_log, fetch, mysql_server, pump_discovery, registrar, relay, report, serve,
+};
 
 /// How many decoded batches may wait between the fetching and the applying task. The memory budget limits
 /// them, too.
@@ -156,6 +158,10 @@ impl Drainer {
         let (context, requests) =
             Context::new(settings, cluster, node, metrics, Arc::new(reader_state), clock);
         let context = Arc::new(context);
+        let mysql_server = match context.settings.binlog.as_ref().and_then(|binlog| binlog.addr.as_ref()) {
+            Some(addr) => Some((listen(addr).await?.0, Box::pin(mysql_server::open(&context)).await?)),
+            None => None,
+        };
         let lease = registrar::claim_name(&context).await.map_err(Error::cluster("take this node's name"))?;
         let release_name = CancellationToken::new();
         let name_renewal = tokio::spawn(registrar::hold_name(release_name.clone(), lease));
@@ -171,6 +177,9 @@ impl Drainer {
             }
         };
         tracing::info!(node_id = %context.node.id(), %addr, cluster = %context.cluster.id, downstream = ?context.settings.destination, checkpoint = ?opened.checkpoint, "drainer starts");
+        if let Some((listener, server)) = mysql_server {
+            tokio::spawn(context.stop.clone().run_until_cancelled_owned(mysql_server::run(server, listener)));
+        }
         let listener = serve::Listener { listener, handshake };
         Ok(Self::spawn(context, addr, listener, requests, opened, claims))
     }

@@ -15,6 +15,7 @@ use crate::destination::{self, Output};
 use crate::error::refuse;
 use crate::event_filter::EventFilterSettings;
 use crate::event_rules::EventRules;
+use crate::mysql_binlog::BinlogSettings;
 use crate::name::Name;
 use crate::reader_state::AcceptSettings;
 use crate::routes::Routes;
@@ -41,6 +42,8 @@ pub(crate) struct Settings {
     pub(crate) follows_restore: bool,
     pub(crate) source: Option<SourceSettings>,
     pub(crate) routes: Routes,
+    /// With this, the destination's files are MySQL's binlog.
+    pub(crate) binlog: Option<BinlogSettings>,
     pub(crate) synced_after: Duration,
     pub(crate) memory_budget: usize,
     pub(crate) destination: Output,
@@ -172,6 +175,7 @@ impl Config {
             follows_restore: self.initial_commit_ts.is_none(),
             source: SourceSettings::parse(self, &env)?,
             routes: Routes::parse(&syncer.route)?,
+            binlog: BinlogSettings::parse(self, &env)?,
             synced_after: capped_seconds(
                 non_negative("synced-check-time", self.synced_check_time)?.saturating_mul(60),
             ),
@@ -233,7 +237,9 @@ impl Config {
         let unsupported = [
             (
                 "syncer.route with this db-type",
-                !syncer.route.is_empty() && !is_mysql && syncer.db_type != "sqlite",
+                !syncer.route.is_empty()
+                    && !is_mysql
+                    && !matches!(syncer.db_type.as_str(), "sqlite" | "mysql-binlog"),
             ),
             ("syncer.relay.log-dir with this db-type", !syncer.relay.log_dir.is_empty() && !is_mysql),
             ("syncer.loopback-control with this db-type", syncer.loopback_control && !is_mysql),

@@ -49,7 +49,7 @@ impl SourceSettings {
         }
         let conflicts = [
             (
-                matches!(syncer.db_type.as_str(), "file" | "kafka"),
+                matches!(syncer.db_type.as_str(), "file" | "pb" | "kafka"),
                 "-source needs a database as the destination",
             ),
             (

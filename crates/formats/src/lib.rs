@@ -6,6 +6,8 @@
 //! - [`messages`]: the messages of Kafka and of the relay log.
 //! - [`backup`]: full backups of Dumpling, mydumper, BR and reparo.
 
+mod append_file;
 pub mod backup;
 pub mod files;
 pub mod messages;
+pub mod mysql_binlog;

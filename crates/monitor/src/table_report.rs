@@ -34,7 +34,7 @@ impl TableReport {
     /// How the `problem` of a comparison begins.
     pub const NOT_COMPARED: &str = "not compared";
 
-    /// The newest result, such as `equal as of 2026-01-31 08:30:00`.
+    /// The newest result, such as `equal as of 2026-01-31T08:30:00Z`.
     pub fn result(&self) -> String {
         let results =
             [(self.differs_as_of, "differs"), (self.copied_as_of, "copied"), (self.equal_as_of, "equal")];

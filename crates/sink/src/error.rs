@@ -182,6 +182,9 @@ pub enum Error {
     /// The binlog files cannot be written.
     #[error(transparent)]
     Files(#[from] binlog_formats::files::Error),
+    /// MySQL's binlog cannot be written.
+    #[error("cannot write MySQL's binlog: {0}")]
+    MySqlBinlog(std::io::Error),
     /// An earlier write to the binlog files has failed or panicked.
     #[error("the writer of the binlog files has failed; start again to continue from the checkpoint")]
     FileWriterFailed,

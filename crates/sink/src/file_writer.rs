@@ -4,14 +4,16 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use binlog_catalog::Event;
-use binlog_formats::files::{BucketWriter, Error, UploadOptions, Writer, WriterOptions};
+use binlog_formats::files::{BucketWriter, UploadOptions, Writer, WriterOptions};
 use binlog_types::CommitTs;
 
-use crate::Checkpoint;
+use crate::mysql_binlog::BinlogWriter;
+use crate::{Checkpoint, Error};
 
 #[derive(Debug)]
 pub(crate) enum FileWriter {
     Directory(Box<Writer>),
+    MySql(Box<BinlogWriter>),
     Bucket {
         writer: Box<BucketWriter>,
         /// Checkpoints, each with the number of uploads that it waits for. Only the newest one for each number is kept.
@@ -36,6 +38,7 @@ impl FileWriter {
 
     pub(crate) fn last_existing(&self) -> Option<CommitTs> {
         match self {
+            FileWriter::MySql(_) => None,
             FileWriter::Directory(writer) => writer.last_existing(),
             FileWriter::Bucket { writer, .. } => writer.last_existing(),
         }
@@ -43,22 +46,28 @@ impl FileWriter {
 
     pub(crate) fn has_room(&self) -> bool {
         match self {
-            FileWriter::Directory(_) => true,
+            FileWriter::Directory(_) | FileWriter::MySql(_) => true,
             FileWriter::Bucket { writer, .. } => writer.has_room(),
         }
     }
 
     pub(crate) fn append(&mut self, event: &Event) -> Result<(), Error> {
         match self {
-            FileWriter::Directory(writer) => writer.append(event),
-            FileWriter::Bucket { writer, .. } => writer.append(event),
+            FileWriter::MySql(writer) => writer.append(event),
+            FileWriter::Directory(writer) => Ok(writer.append(event)?),
+            FileWriter::Bucket { writer, .. } => Ok(writer.append(event)?),
         }
     }
 
     /// Returns the newest checkpoint that has become durable. In a bucket, that may be an earlier one, or none.
     pub(crate) fn sync(&mut self, checkpoint: Checkpoint) -> Result<Option<Checkpoint>, Error> {
         match self {
-            FileWriter::Directory(writer) => writer.sync(checkpoint.commit_ts).map(|()| Some(checkpoint)),
+            FileWriter::MySql(writer) => {
+                writer.save(checkpoint).map(|()| Some(checkpoint)).map_err(Error::MySqlBinlog)
+            }
+            FileWriter::Directory(writer) => {
+                Ok(writer.sync(checkpoint.commit_ts).map(|()| Some(checkpoint))?)
+            }
             FileWriter::Bucket { writer, waiting } => {
                 // Only the last checkpoint before a stop is consistent.
                 if checkpoint.consistent {
@@ -77,6 +86,7 @@ impl FileWriter {
     /// The files with lower numbers are complete and durable.
     pub(crate) fn index(&self) -> u64 {
         match self {
+            FileWriter::MySql(writer) => writer.files.end().position.file,
             FileWriter::Directory(writer) => writer.index(),
             FileWriter::Bucket { writer, .. } => writer.index(),
         }
@@ -84,6 +94,9 @@ impl FileWriter {
 
     pub(crate) fn delete_old_files(&self, retention: Duration, keep_from: u64) -> Result<(), Error> {
         match self {
+            FileWriter::MySql(writer) => {
+                writer.files.delete_old_files(retention, keep_from).map_err(Error::MySqlBinlog)?
+            }
             FileWriter::Directory(writer) => writer.delete_old_files(retention, keep_from)?,
             FileWriter::Bucket { writer, .. } => writer.delete_old_files(retention, keep_from),
         }
@@ -92,8 +105,9 @@ impl FileWriter {
 
     pub(crate) fn close(self) -> Result<(), Error> {
         match self {
-            FileWriter::Directory(writer) => writer.close(),
-            FileWriter::Bucket { writer, .. } => writer.close(),
+            FileWriter::MySql(writer) => writer.files.close().map_err(Error::MySqlBinlog),
+            FileWriter::Directory(writer) => Ok(writer.close()?),
+            FileWriter::Bucket { writer, .. } => Ok(writer.close()?),
         }
     }
 }

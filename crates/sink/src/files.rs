@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use crate::checkpoint::FileCheckpoint;
 use crate::file_ages::{self, FileAges};
 use crate::file_writer::FileWriter;
+use crate::mysql_binlog::{self, BinlogWriter};
 use crate::{Checkpoint, Error};
 
 /// The size at which the next file begins, as in the Go version.
@@ -48,7 +49,10 @@ pub(crate) struct FileSink {
 }
 
 impl FileSink {
-    pub(crate) async fn open(destination: FileDestination) -> Result<Self, Error> {
+    pub(crate) async fn open(
+        destination: FileDestination,
+        mysql: Option<mysql_binlog::Options>,
+    ) -> Result<Self, Error> {
         let open = move || {
             let savepoint = FileCheckpoint::new(&destination.savepoint);
             let saved = savepoint.load()?;
@@ -57,8 +61,17 @@ impl FileSink {
             // A savepoint with the commit_ts 0 is no checkpoint, but it shows that no record was synced.
             let at_zero = destination.savepoint.exists().then_some(CommitTs::ZERO);
             let saved_through = saved.map(|checkpoint| checkpoint.commit_ts).or(at_zero);
-            let writer = FileWriter::open(options, destination.upload.clone(), saved_through)?;
-            let checkpoint = saved.or_else(|| writer.last_existing().map(checkpoint_without_savepoint));
+            let (checkpoint, writer) = match mysql {
+                Some(mut mysql) => {
+                    mysql.identity.start = saved.map_or(mysql.identity.start, |saved| saved.commit_ts);
+                    let writer = BinlogWriter::open(options, mysql).map_err(Error::MySqlBinlog)?;
+                    (Some(writer.checkpoint()), FileWriter::MySql(Box::new(writer)))
+                }
+                None => {
+                    let writer = FileWriter::open(options, destination.upload.clone(), saved_through)?;
+                    (saved.or_else(|| writer.last_existing().map(checkpoint_without_savepoint)), writer)
+                }
+            };
             // Without a savepoint, the next start could not tell damage from writes that were never synced.
             if saved_through.is_none() && destination.upload.is_none() {
                 savepoint.save(&checkpoint.unwrap_or(NO_CHECKPOINT))?;
@@ -83,8 +96,32 @@ impl FileSink {
         self.writer.as_ref().is_none_or(FileWriter::has_room)
     }
 
-    pub(crate) async fn submit(&mut self, events: Vec<Event>) -> Result<u64, Error> {
-        self.with_writer(move |writer| Ok(events.iter().try_for_each(|event| writer.append(event))?)).await?;
+    /// Whether clients read the files. They need each position at once, also one without events.
+    pub(crate) fn has_readers(&self) -> bool {
+        matches!(self.writer, Some(FileWriter::MySql(_)))
+    }
+
+    pub(crate) async fn add_break(&mut self, since: CommitTs, what: String) -> Result<(), Error> {
+        let add = move |writer: &mut FileWriter| match writer {
+            FileWriter::MySql(writer) => writer.add_break(since, what).map_err(Error::MySqlBinlog),
+            _ => Ok(()),
+        };
+        self.with_writer(add).await
+    }
+
+    pub(crate) async fn submit(
+        &mut self,
+        events: Vec<Event>,
+        complete_through: CommitTs,
+    ) -> Result<u64, Error> {
+        let write = move |writer: &mut FileWriter| {
+            events.into_iter().try_for_each(|event| writer.append(&event))?;
+            match writer {
+                FileWriter::MySql(writer) => writer.publish(complete_through).map_err(Error::MySqlBinlog),
+                _ => Ok(()),
+            }
+        };
+        self.with_writer(write).await?;
         self.last_ticket += 1;
         Ok(self.last_ticket)
     }
@@ -118,7 +155,7 @@ impl FileSink {
 
     pub(crate) async fn close(self) -> Result<(), Error> {
         let writer = self.writer.ok_or(Error::FileWriterFailed)?;
-        spawn_blocking(move || Ok(writer.close()?)).await.unwrap_or(Err(Error::FileWriterFailed))
+        spawn_blocking(move || writer.close()).await.unwrap_or(Err(Error::FileWriterFailed))
     }
 
     async fn with_writer<T: Send + 'static>(

@@ -32,6 +32,7 @@ mod file_ages;
 mod file_writer;
 mod files;
 mod mysql;
+pub mod mysql_binlog;
 mod options;
 mod position;
 mod queue;

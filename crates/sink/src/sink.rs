@@ -94,9 +94,20 @@ impl Sink {
     /// # Errors
     /// If the directory cannot be written, or the savepoint cannot be read.
     pub async fn open_files(destination: FileDestination) -> Result<Self, Error> {
+        Sink::open_files_as(destination, None).await
+    }
+
+    /// Like [`Sink::open_files`]. With `mysql`, the files are MySQL's binlog, and need [`Sink::submit_through`].
+    ///
+    /// # Errors
+    /// As [`Sink::open_files`].
+    pub async fn open_files_as(
+        destination: FileDestination,
+        mysql: Option<crate::mysql_binlog::Options>,
+    ) -> Result<Self, Error> {
         let place = Place::File(destination.savepoint.with_file_name(DOUBTS_FILE));
         Sink::new(
-            Backend::Files(Box::new(FileSink::open(destination).await?)),
+            Backend::Files(Box::new(FileSink::open(destination, mysql).await?)),
             Doubts::default(),
             Some(place),
         )
@@ -233,7 +244,7 @@ impl Sink {
         let ticket = match &mut self.backend {
             Backend::MySql(sink) => sink.submit(events).await,
             Backend::Sqlite(sink) => sink.submit(events).await,
-            Backend::Files(sink) => sink.submit(events).await,
+            Backend::Files(sink) => sink.submit(events, complete_through).await,
             Backend::Topic(sink) => sink.submit(events, complete_through).await,
         }
         .map(Ticket)?;
@@ -244,6 +255,18 @@ impl Sink {
     /// Whether the sink holds events back. Only a call of [`Sink::submit_through`] releases them, even one without events.
     pub fn holds_events(&self) -> bool {
         matches!(&self.backend, Backend::Topic(sink) if sink.holds_events())
+            || matches!(&self.backend, Backend::Files(sink) if sink.has_readers())
+    }
+
+    /// Notes that the stream lacks `what` from `since` on. MySQL's binlog then gets a new server UUID.
+    ///
+    /// # Errors
+    /// If the files cannot be written.
+    pub async fn add_break(&mut self, since: CommitTs, what: String) -> Result<(), Error> {
+        match &mut self.backend {
+            Backend::Files(sink) => sink.add_break(since, what).await,
+            _ => Ok(()),
+        }
     }
 
     /// Waits until more events are durable. Returns the last ticket up to which all are durable. Cancel safe.

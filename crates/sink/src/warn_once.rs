@@ -7,12 +7,18 @@ use std::collections::HashSet;
 pub(crate) struct WarnOnce {
     logged: HashSet<String>,
     omissions: Vec<String>,
+    is_silent: bool,
 }
 
 impl WarnOnce {
+    /// Logs nothing.
+    pub(crate) fn silent() -> Self {
+        WarnOnce { is_silent: true, ..WarnOnce::default() }
+    }
+
     /// Logs `text` as a warning, if it was not logged before.
     pub(crate) fn report(&mut self, text: String) {
-        if self.logged.insert(text.clone()) {
+        if self.logged.insert(text.clone()) && !self.is_silent {
             tracing::warn!("{text}");
         }
     }

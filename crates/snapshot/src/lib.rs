@@ -40,3 +40,4 @@ pub use reader::{SnapshotReader, SnapshotRows, TableSize};
 pub use source_table::SourceTable;
 pub use swap::{Swap, SwapOutcome};
 pub use table_pair::TablePair;
+pub use text_rows::{TextRows, text};

@@ -1,6 +1,6 @@
 //! Reads a consistent snapshot of a server's tables. Never writes.
 //!
-//! [`SnapshotReader`] offers no way to run arbitrary SQL. In addition, the server rejects writes in its session.
+//! [`SnapshotReader`] runs only queries. In addition, the server rejects writes in its session.
 
 use binlog_catalog::{Row, TableRef, Value};
 use binlog_database::names::{backtick, mysql_table};
@@ -310,6 +310,32 @@ impl SnapshotReader {
         let rows =
             self.stream(format!("SELECT {} FROM {name}", select_list(&table.table, &columns).join(", ")));
         SnapshotRows { rows, columns, table: table.clone() }
+    }
+
+    /// Runs one SELECT that the caller has checked, in a time zone. Returns the name and type of each column, and the rows.
+    ///
+    /// # Errors
+    /// If the server refuses it.
+    pub async fn select(
+        &mut self,
+        sql: String,
+        time_zone: &str,
+    ) -> Result<(Vec<(String, String)>, TextRows<'_>), Error> {
+        use sqlx::{Column as _, Executor as _, SqlSafeStr as _, Statement as _, TypeInfo as _};
+        self.run(&format!("SET SESSION time_zone = {}", literal::text(time_zone))).await?;
+        // A server prepares only a single statement.
+        let prepared = self
+            .connection
+            .prepare(AssertSqlSafe(sql.clone()).into_sql_str())
+            .await
+            .map_err(with_statement(&sql))?;
+        let columns = prepared
+            .columns()
+            .iter()
+            .map(|column| (column.name().to_owned(), column.type_info().name().to_owned()))
+            .collect();
+        self.connection.clear_cached_statements().await.map_err(with_statement(&sql))?;
+        Ok((columns, self.stream(sql)))
     }
 
     pub(crate) fn stream(&mut self, statement: String) -> TextRows<'_> {

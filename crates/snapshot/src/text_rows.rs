@@ -14,7 +14,8 @@ use crate::error::Error;
 /// A connection that is silent for this long counts as broken.
 const MAX_SILENCE: Duration = Duration::from_secs(3600);
 
-pub(crate) struct TextRows<'a> {
+/// The rows of a query.
+pub struct TextRows<'a> {
     stream: BoxStream<'a, sqlx::Result<MySqlRow>>,
     statement: String,
 }
@@ -24,7 +25,8 @@ impl<'a> TextRows<'a> {
         TextRows { stream: sqlx::raw_sql(AssertSqlSafe(statement.clone())).fetch(connection), statement }
     }
 
-    pub(crate) async fn next(&mut self) -> Result<Option<MySqlRow>, Error> {
+    /// `None`: there are no more.
+    pub async fn next(&mut self) -> Result<Option<MySqlRow>, Error> {
         let row = tokio::time::timeout(MAX_SILENCE, self.stream.next()).await;
         let row = row.map_or_else(|elapsed| Err(sqlx::Error::Io(elapsed.into())), Option::transpose);
         row.map_err(binlog_database::Error::in_statement(&self.statement)).map_err(Error::live)
@@ -42,7 +44,7 @@ pub(crate) fn select_list(table: &Table, columns: &[usize]) -> Vec<String> {
 }
 
 /// One value of a row. `None` is NULL.
-pub(crate) fn text(row: &MySqlRow, index: usize) -> Option<&[u8]> {
+pub fn text(row: &MySqlRow, index: usize) -> Option<&[u8]> {
     row.try_get_unchecked::<Option<&[u8]>, _>(index).ok().flatten()
 }
 

@@ -3,27 +3,20 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_catalog::TableRef;
-use binlog_catalog::meta::JobStep;
-use binlog_cluster::PdClient;
 use binlog_database::{Destination, Session};
 use binlog_sink::{Doubts, RecycleBin, SinkOptions};
-use binlog_snapshot::{Fill, KeptVersions, SnapshotReader};
-use binlog_types::{CommitTs, DoubtCause, Ts};
-use parking_lot::Mutex;
+use binlog_snapshot::Fill;
+use binlog_types::{CommitTs, DoubtCause};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
-use super::failure::Failure;
-use super::schema::Schema;
 use crate::context::Context;
 use crate::destination::Output;
 use crate::name::Name;
 use crate::pause::Pause;
-use crate::source_settings::SourceSettings;
+use crate::source::Source;
+use crate::source::failure::Failure;
 
-/// How long TiKV keeps a snapshot for a drainer that has stopped.
-const HOLD_FOR: Duration = Duration::from_secs(3600);
 /// How long to wait for a replication that does not move.
 const MAX_STANDSTILL: Duration = Duration::from_secs(120);
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -32,12 +25,17 @@ pub(super) const SIDE_WRITERS: usize = 2;
 
 #[derive(Debug)]
 pub(super) struct Access {
-    pub(super) context: Arc<Context>,
-    pub(super) settings: SourceSettings,
+    source: Source,
     pub(super) destination: Destination,
     pub(super) doubts: Doubts,
-    pd: PdClient,
-    hold: Mutex<Option<KeptVersions>>,
+}
+
+impl std::ops::Deref for Access {
+    type Target = Source;
+
+    fn deref(&self) -> &Source {
+        &self.source
+    }
 }
 
 impl Access {
@@ -45,69 +43,10 @@ impl Access {
     pub(super) fn of(context: &Arc<Context>) -> Option<Self> {
         let Output::Database(destination) = &context.settings.destination else { return None };
         Some(Access {
-            context: Arc::clone(context),
-            settings: context.settings.source.clone()?,
+            source: Source::of(context)?,
             destination: Destination::clone(destination),
             doubts: context.doubts.get().cloned().unwrap_or_default(),
-            pd: context.cluster.pd.clone()?,
-            hold: Mutex::default(),
         })
-    }
-
-    pub(super) async fn now(&self) -> Result<CommitTs, Failure> {
-        Ok(self.pd.ts().await?.into())
-    }
-
-    pub(super) async fn schema(&self, at: CommitTs) -> Result<Schema, Failure> {
-        Box::pin(Schema::read(&self.pd, &self.context.settings, at)).await
-    }
-
-    /// Connects to the source, and checks that it is the pumps' cluster.
-    pub(super) async fn reader(&self) -> Result<SnapshotReader, Failure> {
-        let (server, cluster) = (&self.settings.server, &self.context.cluster);
-        let mut reader = Box::pin(SnapshotReader::connect(server)).await?;
-        let is_ours = match reader.cluster_id().await {
-            Some(id) => id == cluster.id.0,
-            None if !reader.is_tidb() => false,
-            None => {
-                let ids = reader.server_ids().await;
-                if ids.is_empty() {
-                    return Err(Failure::Passing(format!(
-                        "-source {server} does not say to which cluster it belongs"
-                    )));
-                }
-                cluster.registry.tidb_servers().await?.iter().any(|ours| ids.contains(&ours.ddl_id))
-            }
-        };
-        is_ours.then_some(reader).ok_or_else(|| {
-            Failure::Lasting(format!("-source {server} is no TiDB of cluster {}, whose binlogs the pumps have. Check -source and -pd-urls", cluster.id))
-        })
-    }
-
-    pub(super) async fn reader_at(&self, at: CommitTs) -> Result<SnapshotReader, Failure> {
-        let mut reader = self.reader().await?;
-        reader.read_at(at).await?.then_some(reader).ok_or_else(Failure::collected)
-    }
-
-    fn service(&self) -> String {
-        format!("drainer-{}", self.context.node.id())
-    }
-
-    /// Holds TiKV's GC at `wanted`, or as early as it still can. Returns that moment.
-    pub(super) async fn hold(&self, wanted: CommitTs) -> Result<CommitTs, Failure> {
-        let (hold, kept) =
-            KeptVersions::since(self.pd.clone(), self.service(), wanted.ts(), HOLD_FOR).await?;
-        *self.hold.lock() = Some(hold);
-        Ok(kept.into())
-    }
-
-    /// Lets TiKV's GC go on, also if an earlier run has held it.
-    pub(super) async fn release(&self) {
-        *self.hold.lock() = None;
-        if let Err(error) = self.pd.update_service_safe_point(&self.service(), Duration::ZERO, Ts::ZERO).await
-        {
-            tracing::warn!(%error, "cannot release TiKV's GC; the hold ends by itself within an hour");
-        }
     }
 
     pub(super) async fn session(&self) -> Result<Session, Failure> {
@@ -183,18 +122,4 @@ impl Access {
             is_skipped.then_some("an operator has skipped a change")
         }
     }
-}
-
-/// Fails if a DDL was running on one of the tables at the reader's moment. TiDB then shows a change that has no
-/// commit_ts yet. A job keeps its row in `mysql.tidb_ddl_job` until after that commit.
-pub(super) async fn expect_no_ddl(reader: &mut SnapshotReader, tables: &[&TableRef]) -> Result<(), Failure> {
-    for json in reader.running_ddl_jobs().await? {
-        let job = JobStep::parse(json.into()).ok();
-        if let Some(table) =
-            tables.iter().find(|table| job.as_ref().is_none_or(|job| job.may_have_changed(table)))
-        {
-            return Err(Failure::Passing(format!("a DDL is changing {}", Name::of(table))));
-        }
-    }
-    Ok(())
 }

@@ -7,10 +7,10 @@ use binlog_sink::{Sink, SinkOptions};
 use binlog_types::{CommitTs, Doubt};
 
 use super::access::Access;
-use super::failure::Failure;
 use super::journal::TableCopy;
 use crate::name::Name;
 use crate::routes::Routes;
+use crate::source::failure::Failure;
 
 const MEMORY_BUDGET: usize = 32 << 20;
 

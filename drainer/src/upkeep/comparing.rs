@@ -7,12 +7,13 @@ use binlog_snapshot::{Comparison, Side};
 use binlog_types::{Backoff, CommitTs, Doubt, DoubtCause};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::access::{Access, expect_no_ddl};
-use super::failure::Failure;
+use super::access::Access;
 use super::progress::{Progress, show};
 use super::repairs;
-use super::schema::Schema;
 use crate::name::Name;
+use crate::source::expect_no_ddl;
+use crate::source::failure::Failure;
+use crate::source::schema::Schema;
 use crate::table_states::{CompareOrder, CopyOrder};
 
 const MAX_ATTEMPTS: u32 = 5;

@@ -8,10 +8,10 @@ use binlog_snapshot::{SnapshotReader, TablePair, copy_statement, ddl_of, next_au
 use binlog_types::CommitTs;
 
 use super::access::Access;
-use super::failure::Failure;
-use super::schema::Schema;
 use crate::name::Name;
 use crate::routes::Routes;
+use crate::source::failure::Failure;
+use crate::source::schema::Schema;
 
 /// Creates the databases of `schema`, and `objects` as they are at the reader's moment.
 pub(super) async fn create_all(

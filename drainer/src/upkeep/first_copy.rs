@@ -9,13 +9,14 @@ use binlog_catalog::{TableKind, TableRef};
 use binlog_types::{Backoff, CommitTs};
 use tokio::time::{Instant, sleep};
 
-use super::access::{Access, POLL_INTERVAL, expect_no_ddl};
-use super::failure::Failure;
+use super::access::{Access, POLL_INTERVAL};
 use super::journal::{Journal, Selection, Work};
 use super::progress::Progress;
-use super::schema::{Schema, has_rows};
 use super::{definitions, privileges};
 use crate::name::Name;
+use crate::source::expect_no_ddl;
+use crate::source::failure::Failure;
+use crate::source::schema::{Schema, has_rows};
 
 const MAX_SNAPSHOTS: u32 = 3;
 

@@ -8,11 +8,11 @@ use binlog_snapshot::{Fill, Swap};
 use binlog_types::{CommitTs, Doubt};
 use serde::{Deserialize, Serialize};
 
-use super::failure::Failure;
 use crate::context::Context;
 use crate::name::Name;
 use crate::routes::Routes;
 use crate::settings::Settings;
+use crate::source::failure::Failure;
 use crate::table_states::{CopyOrder, VERSION, parse_versioned};
 
 /// The filter and the routes that the destination's tables follow.

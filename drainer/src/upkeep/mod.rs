@@ -6,7 +6,6 @@ mod access;
 mod catch_up;
 mod comparing;
 mod definitions;
-mod failure;
 mod first_copy;
 mod journal;
 mod new_tables;
@@ -14,7 +13,6 @@ pub(crate) mod orders;
 mod privileges;
 mod progress;
 mod repairs;
-mod schema;
 mod table_copy;
 
 use std::sync::Arc;
@@ -26,12 +24,12 @@ use binlog_types::CommitTs;
 use tokio::time::{Instant, sleep};
 
 use self::access::{Access, POLL_INTERVAL};
-use self::failure::Failure;
 use self::journal::{Journal, Selection, Stage, Work};
-use self::schema::Schema;
 use crate::context::Context;
 use crate::error::Error;
 use crate::name::Name;
+use crate::source::failure::Failure;
+use crate::source::schema::Schema;
 use crate::table_states::{CompareOrder, States};
 
 /// How often to look at the doubts and the schedule, and how soon after a failure.

@@ -6,11 +6,11 @@ use binlog_catalog::doubt_about;
 use binlog_types::{CommitTs, DoubtCause};
 
 use super::access::Access;
-use super::failure::Failure;
 use super::journal::Selection;
-use super::schema::has_rows;
 use super::{definitions, privileges};
 use crate::name::Name;
+use crate::source::failure::Failure;
+use crate::source::schema::has_rows;
 
 /// `earlier` is the selection of the last run with `-source`.
 pub(super) async fn add(

@@ -5,16 +5,16 @@ use std::sync::Arc;
 use binlog_sink::ChangeFilter as _;
 
 use super::access::Access;
-use super::failure::Failure;
-use super::schema::{Schema, unknown_table};
 use crate::context::Context;
 use crate::error::{Error, refuse};
 use crate::name::Name;
+use crate::source::failure::Failure;
+use crate::source::schema::{Schema, unknown_table};
 use crate::table_states::CopyOrder;
 
 async fn present(context: &Arc<Context>) -> Result<Schema, Error> {
     let Some(access) = Access::of(context) else {
-        return refuse("this needs a drainer with -source mysql://USER@HOST:PORT");
+        return refuse("this needs a drainer into a database, with -source mysql://USER@HOST:PORT");
     };
     Ok(access.schema(access.now().await?).await?)
 }

@@ -4,8 +4,8 @@ use binlog_catalog::{TableKind, TableRef};
 use binlog_database::{Destination, Grants, Session};
 
 use super::access::Access;
-use super::failure::Failure;
 use crate::name::Name;
+use crate::source::failure::Failure;
 
 const OWN_TABLES: [&str; 6] = ["SELECT", "INSERT", "UPDATE", "DELETE", "CREATE", "DROP"];
 /// Without TRIGGER, a swap would not even see the triggers that it drops.

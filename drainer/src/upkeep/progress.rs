@@ -8,9 +8,9 @@ use binlog_types::CommitTs;
 use tokio::time::{Instant, sleep};
 
 use super::access::POLL_INTERVAL;
-use super::failure::Failure;
 use crate::context::Context;
 use crate::name::Name;
+use crate::source::failure::Failure;
 
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 

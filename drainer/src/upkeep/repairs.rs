@@ -6,8 +6,8 @@ use std::time::Duration;
 use binlog_types::{CommitTs, Doubt, DoubtCause, Range, Ts};
 
 use super::access::Access;
-use super::failure::Failure;
 use crate::name::Name;
+use crate::source::failure::Failure;
 use crate::table_states::{CopyOrder, TableState};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);

@@ -8,15 +8,16 @@ use binlog_snapshot::{Fill, Swap, SwapOutcome, TablePair};
 use binlog_types::{Backoff, ByteSize, CommitTs, Doubt, DoubtCause};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::access::{Access, SIDE_WRITERS, expect_no_ddl};
+use super::access::{Access, SIDE_WRITERS};
 use super::catch_up::CatchUp;
-use super::failure::Failure;
 use super::journal::{Journal, Stage, TableCopy, Work};
 use super::progress::{Progress, show};
 use super::{definitions, privileges};
 use crate::context::Context;
 use crate::name::Name;
 use crate::pause::Tables;
+use crate::source::expect_no_ddl;
+use crate::source::failure::Failure;
 use crate::table_states::CopyOrder;
 
 /// With their pauses, the attempts outlast a restart of a server.

@@ -48,6 +48,7 @@ pub const PROGRAM: Program = Program {
         ("skip", "Let a drainer skip one transaction or DDL. A stopped one does so at its next start."),
         ("compare", "Compare a drainer's tables with the source. Exit code 1: not possible. 3: they differ."),
         ("copy-table", "Let a drainer copy a table from the source again."),
+        ("locate", "Convert between a commit_ts or time, and a GTID or position of MySQL's binlog."),
         ("trust", "Tell a drainer that a table in doubt equals the source again."),
         ("hold", "Keep all binlogs and TiKV's old versions for the time -for."),
         ("release", "End your hold."),
@@ -107,6 +108,8 @@ binlog_cli::settings! {
             /// For trust: the table, as the doctor names it. For compare and copy-table: tables of the source,
             /// with commas between them.
             table: String = text("DB.TABLE"),
+            /// For locate: a commit_ts, a time, a GTID, or FILE:POSITION.
+            at: String = text("PLACE"),
             /// For hold: how long it lasts.
             hold_length as "for": String = text("DURATION").default("24h"),
             /// For hold: also pause all drainers. They still apply the binlogs that they have already
@@ -126,8 +129,8 @@ binlog_cli::settings! {
             /// For encrypt: the password. `-`: read it from standard input, so that the list of processes
             /// does not show it.
             text: String = text("TEXT"),
-            /// For skip, trust, compare, copy-table, -force and doctor from another machine: the token in the
-            /// node's http-token-file.
+            /// For skip, trust, compare, copy-table, locate, -force and doctor from another machine: the token
+            /// in the node's http-token-file.
             http_token_file: String = text("FILE"),
         }
         TLS => {

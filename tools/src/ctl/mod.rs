@@ -6,6 +6,7 @@ mod config;
 pub(crate) mod doctor;
 mod encrypt;
 mod hold;
+mod locate;
 mod nodes;
 mod savepoint;
 pub(crate) mod tables;
@@ -37,6 +38,7 @@ pub async fn run(config: &Config, clock: &ClockHandle) -> anyhow::Result<()> {
             savepoint::generate(config, pd.ts().await?, clock)
         }
         "compare" => tables::compare(&registry(config).await?, config).await,
+        "locate" => locate::run(&registry(config).await?, config).await,
         "encrypt" => encrypt::run(&config.text),
         "update-pump" | "update-drainer" | "pause-pump" | "pause-drainer" | "offline-pump"
         | "offline-drainer" | "skip" | "trust" | "copy-table" | "hold" | "release" => {

@@ -37,7 +37,7 @@ mod record_file;
 mod records;
 mod schema_details;
 mod splitter;
-mod tail;
+pub(crate) mod tail;
 mod text_rows;
 mod upload_dir;
 mod uploader;

@@ -23,6 +23,13 @@ pub(crate) struct LastRecords {
 }
 
 impl LastRecords {
+    /// Whether the files have the next record of a stream that is written again. Call this once for each.
+    pub(crate) fn has_next(&mut self, commit_ts: CommitTs) -> bool {
+        let is_among_last = commit_ts == self.commit_ts && self.count > 0;
+        self.count -= u32::from(is_among_last);
+        is_among_last || commit_ts < self.commit_ts
+    }
+
     pub(crate) fn add(&mut self, other: LastRecords) {
         match other.commit_ts.cmp(&self.commit_ts) {
             Ordering::Greater => *self = other,
@@ -53,12 +60,7 @@ pub(crate) fn repair(path: &Path, checkpoint: Option<CommitTs>) -> io::Result<La
     if cut_at == Some(0) && !may_be_binlog_file(&file)? {
         return Err(io::Error::other("it has the name of a binlog file, but other contents; move it away"));
     }
-    if let Some(offset) = cut_at {
-        tracing::warn!(file = %path.display(), offset, "cutting off the incomplete end of the file");
-        file.set_len(offset)?;
-    }
-    // The process that wrote the file may have been killed before it synced.
-    file.sync_all()?;
+    crate::append_file::repair_end(&file, path, cut_at)?;
     Ok(last)
 }
 

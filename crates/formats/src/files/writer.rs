@@ -3,9 +3,8 @@
 //! **Invariant:** the files have each event once. After a crash, the caller appends the events after its checkpoint
 //! again, and the writer skips those that the files already have.
 
-use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 use std::{io, mem};
 
 use binlog_catalog::Event;
@@ -13,6 +12,7 @@ use binlog_types::{ClockHandle, CommitTs, StartTs};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
+use crate::append_file::delete_if_old;
 use crate::files::ddl_query::ddl_query;
 use crate::files::directory::list_files;
 use crate::files::encode::Encoder;
@@ -154,16 +154,13 @@ impl Writer {
     /// # Errors
     /// When a file cannot be deleted.
     pub fn delete_old_files(&self, retention: Duration, keep_from: u64) -> Result<(), Error> {
-        let limit =
-            UNIX_EPOCH + Duration::from_millis(self.options.clock.unix_millis()).saturating_sub(retention);
         let keep_from = keep_from.min(self.index);
         for file in list_files(&self.options.dir)?.iter().take_while(|file| file.name.index < keep_from) {
-            let modified = fs::metadata(&file.path).and_then(|metadata| metadata.modified());
-            if modified.map_err(Error::writing(&file.path))? > limit {
+            if !delete_if_old(&file.path, &self.options.clock, retention)
+                .map_err(Error::writing(&file.path))?
+            {
                 break;
             }
-            fs::remove_file(&file.path).map_err(Error::writing(&file.path))?;
-            tracing::info!(file = %file.path.display(), "deleted a binlog file that is older than the retention");
         }
         Ok(())
     }
@@ -179,16 +176,12 @@ impl Writer {
     /// Moves `payload` to the unfinished record. Begins a record if there is none.
     fn add_payload(&mut self, commit_ts: CommitTs, start_ts: StartTs) -> Result<&mut Unfinished, Error> {
         let existing = &mut self.existing;
-        let record = self.unfinished.get_or_insert_with(|| {
-            let is_among_last = commit_ts == existing.commit_ts && existing.count > 0;
-            existing.count -= u32::from(is_among_last);
-            Unfinished {
-                commit_ts,
-                start_ts,
-                bytes: 0,
-                row_bytes: 0,
-                is_skipped: is_among_last || commit_ts < existing.commit_ts,
-            }
+        let record = self.unfinished.get_or_insert_with(|| Unfinished {
+            commit_ts,
+            start_ts,
+            bytes: 0,
+            row_bytes: 0,
+            is_skipped: existing.has_next(commit_ts),
         });
         record.bytes += self.payload.len() as u64;
         if record.bytes > MAX_PAYLOAD {

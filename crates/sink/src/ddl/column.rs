@@ -183,7 +183,32 @@ pub(super) fn bit_value(bytes: &[u8]) -> u64 {
     bytes.iter().rev().take(8).rev().fold(0, |n, byte| n << 8 | u64::from(*byte))
 }
 
-fn type_text(
+/// The type that [`type_text`] gives a column in MySQL.
+pub(crate) fn stored_type(
+    dialect: &Dialect,
+    table: &binlog_catalog::Table,
+    column: &Column,
+) -> binlog_catalog::ColumnType {
+    let (mut ty, fit) = (column.ty.clone(), Adjustments::new(dialect, table, column));
+    if ty.tp == tp::VECTOR_FLOAT32 {
+        (ty.tp, ty.charset, ty.collate) = (tp::LONG_BLOB, table.charset.clone(), table.collate.clone());
+    } else if fit.becomes_text {
+        ty.tp = if needs_medium_text(column) { tp::MEDIUM_BLOB } else { tp::BLOB };
+    }
+    ty.flen = fit.widened_length.map_or(ty.flen, |length| length as i64);
+    let silent = &mut WarnOnce::silent();
+    (ty.charset, ty.collate) = match fit.keeps_charset {
+        true => dialect.collation_in_charset(&ty.charset, &ty.collate, "", silent),
+        false => dialect.charset_and_collation(&ty.charset, &ty.collate, "", silent),
+    };
+    ty
+}
+
+fn needs_medium_text(Column { ty, .. }: &Column) -> bool {
+    ty.flen > 65_535 / if ty.charset == "binary" { 1 } else { 4 }
+}
+
+pub(super) fn type_text(
     dialect: &Dialect,
     column: &Column,
     label: &str,
@@ -231,7 +256,7 @@ fn type_text(
         tp::ENUM => with_values("ENUM"),
         tp::SET => with_values("SET"),
         tp::VARCHAR | tp::VAR_STRING if fit.becomes_text => {
-            let text = match (is_binary, ty.flen > 65_535 / if is_binary { 1 } else { 4 }) {
+            let text = match (is_binary, needs_medium_text(column)) {
                 (true, false) => "BLOB",
                 (true, true) => "MEDIUMBLOB",
                 (false, false) => "TEXT",

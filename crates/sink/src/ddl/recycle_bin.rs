@@ -42,6 +42,11 @@ impl BinContents {
         BinContents { policy, dropped_at: names.into_iter().filter_map(parse_name_in_bin).collect() }
     }
 
+    /// The names that [`BinContents::new`] takes.
+    pub(crate) fn names(&self) -> Vec<String> {
+        self.dropped_at.iter().map(|(id, commit_ts)| name_in_bin(*id, *commit_ts).table.to_string()).collect()
+    }
+
     /// Announces dropped tables that a later event will recover.
     pub(crate) fn expect_recovery(&mut self, tables: impl IntoIterator<Item = TableId>) {
         match &mut self.policy {

@@ -107,7 +107,7 @@ fn adapted_text(ddl: &Ddl) -> Option<String> {
     }
 }
 
-fn split_statements(text: &str) -> Vec<&str> {
+pub(crate) fn split_statements(text: &str) -> Vec<&str> {
     let semicolons = tokens(text).filter(|t| t.is_symbol(';'));
     let (mut statements, mut start) = (Vec::new(), 0);
     for (end, next_start) in semicolons.map(|t| (t.start, t.end())).chain([(text.len(), text.len())]) {

@@ -5,7 +5,7 @@ use binlog_database::error_class::{ErrorClass, classify, is_full};
 use crate::error::Error;
 
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Failure {
+pub(crate) enum Failure {
     /// A server is down or busy. The work can continue later.
     #[error("{0}")]
     Passing(String),
@@ -25,11 +25,11 @@ impl Failure {
         if may_pass { Failure::Passing(error.to_string()) } else { Failure::Lasting(error.to_string()) }
     }
 
-    pub(super) fn ddl() -> Self {
+    pub(crate) fn ddl() -> Self {
         Failure::Outdated("a DDL has changed the table meanwhile".to_owned())
     }
 
-    pub(super) fn collected() -> Self {
+    pub(crate) fn collected() -> Self {
         Failure::Outdated("TiKV's GC has passed the snapshot".to_owned())
     }
 }

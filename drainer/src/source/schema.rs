@@ -13,19 +13,19 @@ use crate::name::Name;
 use crate::settings::Settings;
 
 #[derive(Debug, Default)]
-pub(super) struct Schema {
-    pub(super) at: CommitTs,
-    pub(super) databases: Vec<Arc<Database>>,
+pub(crate) struct Schema {
+    pub(crate) at: CommitTs,
+    pub(crate) databases: Vec<Arc<Database>>,
     /// Tables, views and sequences, by [`Name::key`].
-    pub(super) objects: BTreeMap<Name, TableRef>,
+    pub(crate) objects: BTreeMap<Name, TableRef>,
 }
 
-pub(super) fn has_rows(object: &&TableRef) -> bool {
+pub(crate) fn has_rows(object: &&TableRef) -> bool {
     object.table.kind == TableKind::Table && !object.table.temporary
 }
 
 impl Schema {
-    pub(super) async fn read(pd: &PdClient, settings: &Settings, at: CommitTs) -> Result<Self, Failure> {
+    pub(crate) async fn read(pd: &PdClient, settings: &Settings, at: CommitTs) -> Result<Self, Failure> {
         let snapshot = SchemaSnapshot::read(&TikvClient::new(pd.clone()), at.ts()).await;
         let snapshot = snapshot
             .map_err(|error| Failure::Passing(format!("cannot read the schema from TiKV: {error}")))?;
@@ -51,15 +51,15 @@ impl Schema {
         Ok(schema)
     }
 
-    pub(super) fn tables(&self) -> Vec<&TableRef> {
+    pub(crate) fn tables(&self) -> Vec<&TableRef> {
         self.objects.values().filter(has_rows).collect()
     }
 
-    pub(super) fn table(&self, name: &Name) -> Result<&TableRef, Failure> {
+    pub(crate) fn table(&self, name: &Name) -> Result<&TableRef, Failure> {
         self.objects.get(&name.key()).filter(has_rows).ok_or_else(|| unknown_table(name))
     }
 }
 
-pub(super) fn unknown_table(name: impl std::fmt::Display) -> Failure {
+pub(crate) fn unknown_table(name: impl std::fmt::Display) -> Failure {
     Failure::Lasting(format!("the source has no table {name}, or the drainer's filter leaves it out"))
 }

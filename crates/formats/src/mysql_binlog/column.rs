@@ -1,0 +1,164 @@
+//! How a row event stores the values of a column:
+//! <https://dev.mysql.com/doc/dev/mysql-server/latest/classmysql_1_1binlog_1_1event_1_1Table__map__event.html>.
+
+use std::borrow::Cow;
+
+use binlog_catalog::codec::{Duration, PackedTime, encode_decimal};
+use binlog_catalog::{ColumnType, Value, tp};
+use bytes::BufMut as _;
+use encoding_rs::{Encoding, GB18030, GBK, UTF_8, WINDOWS_1252};
+
+/// MySQL's collations that TiDB has too, each with its id and the bytes of its longest character. The default of a
+/// character set comes first.
+pub const COLLATIONS: [(&str, usize, usize); 15] = [
+    ("binary", 63, 1),
+    ("utf8mb4_0900_ai_ci", 255, 4),
+    ("utf8mb4_bin", 46, 4),
+    ("utf8mb4_general_ci", 45, 4),
+    ("utf8mb4_unicode_ci", 224, 4),
+    ("utf8mb4_0900_bin", 309, 4),
+    ("utf8mb3_general_ci", 33, 3),
+    ("utf8mb3_bin", 83, 3),
+    ("utf8mb3_unicode_ci", 192, 3),
+    ("latin1_bin", 47, 1),
+    ("ascii_bin", 65, 1),
+    ("gbk_chinese_ci", 28, 2),
+    ("gbk_bin", 87, 2),
+    ("gb18030_chinese_ci", 248, 4),
+    ("gb18030_bin", 249, 4),
+];
+const TIMESTAMP2: u8 = 17;
+const DATETIME2: u8 = 18;
+const TIME2: u8 = 19;
+
+#[derive(Debug)]
+pub(super) struct ColumnFormat {
+    pub(super) code: u8,
+    pub(super) metadata: Vec<u8>,
+    pub(super) collation: usize,
+    /// The bytes of a number, of a length, or of the fraction of a second.
+    width: usize,
+    max_bytes: usize,
+    /// `None`: bytes.
+    encoding: Option<&'static Encoding>,
+}
+
+impl ColumnFormat {
+    pub(super) fn of(ty: &ColumnType) -> Self {
+        let of_charset =
+            || COLLATIONS.into_iter().find(|(name, ..)| name.split('_').next() == Some(&ty.charset));
+        let (name, collation, character) = COLLATIONS
+            .into_iter()
+            .find(|(name, ..)| *name == ty.collate)
+            .or_else(of_charset)
+            .unwrap_or(COLLATIONS[0]);
+        let encoding = match name.split('_').next() {
+            Some("binary") => None,
+            Some("gbk") => Some(GBK),
+            Some("gb18030") => Some(GB18030),
+            Some("latin1") => Some(WINDOWS_1252),
+            _ => Some(UTF_8),
+        };
+        let length = usize::try_from(ty.flen).unwrap_or(0);
+        let (bytes, bits) = (length.saturating_mul(character), length.clamp(1, 64));
+        let ([low, high, ..], length_width) = (bytes.to_le_bytes(), 1 + usize::from(bytes > 255));
+        let plain = |width| (ty.tp, Vec::new(), width);
+        let sized = |code, width: u8| (code, vec![width], width.into());
+        let time = |code| (code, vec![ty.fsp()], ty.fsp().div_ceil(2).into());
+        let listed = |width: usize| (tp::STRING, vec![ty.tp, width as u8], width);
+        let (code, metadata, width) = match ty.tp {
+            tp::TINY | tp::YEAR => plain(1),
+            tp::SHORT => plain(2),
+            tp::INT24 => plain(3),
+            tp::LONG => plain(4),
+            tp::LONGLONG => plain(8),
+            tp::FLOAT | tp::JSON => sized(ty.tp, 4),
+            tp::DOUBLE => sized(ty.tp, 8),
+            tp::NEW_DECIMAL => {
+                (ty.tp, vec![if length == 0 { 10 } else { length as u8 }, ty.decimal.max(0) as u8], 0)
+            }
+            tp::BIT => (ty.tp, vec![bits as u8 % 8, bits as u8 / 8], bits.div_ceil(8)),
+            tp::DATE | tp::NEW_DATE => (tp::DATE, Vec::new(), 0),
+            tp::TIMESTAMP => time(TIMESTAMP2),
+            tp::DATETIME => time(DATETIME2),
+            tp::DURATION => time(TIME2),
+            tp::ENUM => listed(1 + usize::from(ty.elems.len() > 255)),
+            tp::SET => listed(if ty.elems.len() > 32 { 8 } else { ty.elems.len().div_ceil(8) }),
+            tp::VARCHAR | tp::VAR_STRING => (tp::VARCHAR, vec![low, high], length_width),
+            tp::STRING => (ty.tp, vec![ty.tp ^ (high & 3) << 4, low], length_width),
+            tp::TINY_BLOB => sized(tp::BLOB, 1),
+            tp::BLOB => sized(tp::BLOB, 2),
+            tp::MEDIUM_BLOB => sized(tp::BLOB, 3),
+            _ => sized(tp::BLOB, 4),
+        };
+        let max_bytes = if matches!(code, tp::BLOB | tp::JSON) { (1 << (8 * width)) - 1 } else { bytes };
+        ColumnFormat { code, metadata, collation, width, max_bytes, encoding }
+    }
+
+    /// Converts TiDB's UTF-8 to the column's character set. Also returns whether it has replaced characters.
+    pub(super) fn text<'a>(&self, text: &'a [u8]) -> (Cow<'a, [u8]>, bool) {
+        match (self.encoding, std::str::from_utf8(text)) {
+            (None, _) => (text.into(), false),
+            (Some(encoding), Ok(text)) => {
+                let (bytes, _, is_changed) = encoding.encode(text);
+                (bytes, is_changed)
+            }
+            (Some(encoding), Err(_)) => {
+                (encoding.encode(&String::from_utf8_lossy(text)).0.into_owned().into(), true)
+            }
+        }
+    }
+
+    fn put_bytes(&self, out: &mut Vec<u8>, bytes: &[u8]) -> Option<()> {
+        out.put_uint_le(bytes.len() as u64, self.width);
+        (bytes.len() <= self.max_bytes).then(|| out.extend_from_slice(bytes))
+    }
+
+    /// Appends a value that is not NULL. `None`: the column cannot hold it. With `may_change`, it holds any character.
+    pub(super) fn put(&self, out: &mut Vec<u8>, value: &Value, may_change: bool) -> Option<()> {
+        let micros_in_unit = || 100_i64.pow(3 - self.width as u32);
+        match (self.code, value) {
+            (tp::TINY | tp::SHORT | tp::INT24 | tp::LONG | tp::LONGLONG, Value::Int(number)) => {
+                out.put_int_le(*number, self.width)
+            }
+            (tp::TINY | tp::SHORT | tp::INT24 | tp::LONG | tp::LONGLONG, Value::UInt(number))
+            | (tp::STRING, Value::Enum(number) | Value::Set(number)) => out.put_uint_le(*number, self.width),
+            (tp::BIT, Value::Bit(bits)) => out.put_uint(*bits, self.width),
+            (tp::YEAR, Value::Year(year)) => {
+                out.push(u8::try_from(if *year == 0 { 0 } else { year - 1900 }).ok()?)
+            }
+            (tp::FLOAT, Value::Float(number)) => out.put_f32_le(*number),
+            (tp::DOUBLE, Value::Double(number)) => out.put_f64_le(*number),
+            (tp::NEW_DECIMAL, Value::Decimal(text)) => {
+                out.put(encode_decimal(text, self.metadata[0], self.metadata[1]).ok()?)
+            }
+            (tp::VARCHAR | tp::STRING | tp::BLOB, Value::Text(bytes) | Value::Bytes(bytes)) => {
+                let (bytes, is_changed) = self.text(bytes);
+                self.put_bytes(out, &bytes).filter(|()| may_change || !is_changed)?;
+            }
+            (tp::JSON, Value::Json(json)) => self.put_bytes(out, &json.to_mysql().ok()?)?,
+            (tp::DATE | DATETIME2 | TIMESTAMP2, Value::Time { packed, .. }) => {
+                let time = PackedTime::unpack(*packed).ok()?;
+                match self.code {
+                    DATETIME2 => out.put_uint((1 << 39) + (packed >> 24), 5),
+                    TIMESTAMP2 => {
+                        out.put_i32(if *packed == 0 { 0 } else { time.seconds()?.try_into().ok()? })
+                    }
+                    _ => out.put_uint_le(
+                        u64::from(time.year) << 9 | u64::from(time.month) << 5 | u64::from(time.day),
+                        3,
+                    ),
+                }
+                out.put_int(i64::from(time.micros) / micros_in_unit(), self.width);
+            }
+            // One number in fixed point, shifted so that its bytes sort.
+            (TIME2, Value::Duration { nanos, .. }) => {
+                let packed = Duration { nanos: *nanos }.pack();
+                let (clock, fraction) = (packed / (1 << 24), packed % (1 << 24) / micros_in_unit());
+                out.put_int(((clock + (1 << 23)) << (8 * self.width)) + fraction, 3 + self.width);
+            }
+            _ => return None,
+        }
+        Some(())
+    }
+}

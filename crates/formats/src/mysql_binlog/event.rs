@@ -1,0 +1,222 @@
+//! The bytes of single events, as MySQL 8.0 writes them.
+
+use binlog_types::CommitTs;
+use bytes::{Buf as _, BufMut as _};
+
+use super::gtid::{Gtid, Uuid};
+
+/// Clients choose their dialect by this text, so it must not name TiDB.
+pub const SERVER_VERSION: &str = "8.0.40-drainer";
+const VERSION_NUMBER: u32 = 80_040;
+/// The start of a file.
+pub const MAGIC: [u8; 4] = *b"\xfebin";
+/// The bytes before the body of an event.
+pub const HEADER_LEN: usize = 19;
+/// The bytes after it.
+pub const CHECKSUM_LEN: usize = 4;
+/// The highest `max_allowed_packet` of a replica.
+pub(super) const MAX_EVENT_LEN: usize = 1 << 30;
+const COMMIT_TS_COMMENT: &str = " /* commit_ts ";
+
+/// The types of events.
+#[expect(missing_docs, reason = "they have MySQL's names")]
+pub mod kind {
+    pub const QUERY: u8 = 2;
+    pub const ROTATE: u8 = 4;
+    pub const FORMAT_DESCRIPTION: u8 = 15;
+    pub const XID: u8 = 16;
+    pub const TABLE_MAP: u8 = 19;
+    pub const HEARTBEAT: u8 = 27;
+    pub const WRITE_ROWS: u8 = 30;
+    pub const UPDATE_ROWS: u8 = 31;
+    pub const DELETE_ROWS: u8 = 32;
+    pub const GTID: u8 = 33;
+    pub const PREVIOUS_GTIDS: u8 = 35;
+}
+
+/// Appends a length-encoded integer.
+pub fn put_length(out: &mut Vec<u8>, length: usize) {
+    let (mark, width) = match length {
+        ..=250 => return out.push(length as u8),
+        251..=0xffff => (0xfc, 2),
+        0x1_0000..=0xff_ffff => (0xfd, 3),
+        _ => (0xfe, 8),
+    };
+    out.push(mark);
+    out.put_uint_le(length as u64, width);
+}
+
+/// Appends bytes after their length.
+pub fn put_counted(out: &mut Vec<u8>, bytes: &[u8]) {
+    put_length(out, bytes.len());
+    out.extend_from_slice(bytes);
+}
+
+/// The start of an event.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Header {
+    /// The time since 1970.
+    pub seconds: u32,
+    /// One of [`kind`].
+    pub kind: u8,
+    /// The server that has written it.
+    pub server_id: u32,
+    /// The size of the whole event.
+    pub len: u32,
+    /// The lower 32 bits of the offset after it. 0: it is in no file.
+    pub end: u32,
+    /// Its flags.
+    pub flags: u16,
+}
+
+impl Header {
+    pub(super) fn parse(bytes: &[u8; HEADER_LEN]) -> Self {
+        let mut bytes = &bytes[..];
+        Header {
+            seconds: bytes.get_u32_le(),
+            kind: bytes.get_u8(),
+            server_id: bytes.get_u32_le(),
+            len: bytes.get_u32_le(),
+            end: bytes.get_u32_le(),
+            flags: bytes.get_u16_le(),
+        }
+    }
+
+    /// Appends the event with this body. It computes `len` itself.
+    pub fn put(self, out: &mut Vec<u8>, body: &[u8], has_checksum: bool) {
+        let start = out.len();
+        out.put_u32_le(self.seconds);
+        out.push(self.kind);
+        out.put_u32_le(self.server_id);
+        out.put_u32_le((HEADER_LEN + body.len() + usize::from(has_checksum) * CHECKSUM_LEN) as u32);
+        out.put_u32_le(self.end);
+        out.put_u16_le(self.flags);
+        out.extend_from_slice(body);
+        if has_checksum {
+            out.put_u32_le(crc32fast::hash(&out[start..]));
+        }
+    }
+
+    /// Appends the event that a file has at `offset`.
+    pub(super) fn put_at(self, out: &mut Vec<u8>, offset: u64, body: &[u8]) {
+        let end = offset + (HEADER_LEN + body.len() + CHECKSUM_LEN) as u64;
+        Header { end: end as u32, ..self }.put(out, body, true);
+    }
+}
+
+/// An event whose checksum is right.
+#[derive(Clone, Copy, Debug)]
+pub struct Event<'a> {
+    /// Its header.
+    pub header: Header,
+    /// All of it.
+    pub bytes: &'a [u8],
+}
+
+impl Event<'_> {
+    /// What lies between the header and the checksum.
+    pub fn body(&self) -> &[u8] {
+        &self.bytes[HEADER_LEN..self.bytes.len() - CHECKSUM_LEN]
+    }
+
+    /// The GTID, if the event begins a group.
+    pub fn gtid(&self) -> Option<Gtid> {
+        let mut body = self.body().get(1..).filter(|_| self.header.kind == kind::GTID)?;
+        Some(Gtid { uuid: Uuid::from_u128(body.try_get_u128().ok()?), number: body.try_get_u64_le().ok()? })
+    }
+
+    /// The commit_ts, if the event ends a group.
+    pub fn commit_ts(&self) -> Option<CommitTs> {
+        let number = match self.header.kind {
+            kind::XID => self.body().try_get_u64_le().ok(),
+            kind::QUERY => String::from_utf8_lossy(self.body().strip_suffix(b" */")?)
+                .rsplit_once(COMMIT_TS_COMMENT)?
+                .1
+                .parse()
+                .ok(),
+            _ => None,
+        };
+        number.map(CommitTs::new)
+    }
+}
+
+/// The body of the event that describes the format.
+pub fn format_description() -> Vec<u8> {
+    /// The length of the fixed part of each type of event.
+    const FIXED_LENGTHS: [u8; 41] = [
+        0, 13, 0, 8, 0, 0, 0, 0, 4, 0, 4, 0, 0, 0, 98, 0, 4, 26, 8, 0, 0, 0, 8, 8, 8, 2, 0, 0, 0, 10, 10, 10,
+        42, 42, 0, 18, 52, 0, 10, 40, 0,
+    ];
+    const CRC32: u8 = 1;
+    let version = format!("{SERVER_VERSION:\0<50}");
+    [&[4, 0], version.as_bytes(), &[0; 4], &[HEADER_LEN as u8], &FIXED_LENGTHS, &[CRC32]].concat()
+}
+
+/// The body of the event that says where the binlog goes on.
+pub fn rotate(file: &str, offset: u64) -> Vec<u8> {
+    [&offset.to_le_bytes(), file.as_bytes()].concat()
+}
+
+/// `earlier` groups are in the file. A replica applies each after the one before.
+pub(super) fn put_gtid(
+    out: &mut Vec<u8>,
+    gtid: Gtid,
+    earlier: u64,
+    commit_ts: CommitTs,
+    has_statement: bool,
+) {
+    const LOGICAL_CLOCK: u8 = 2;
+    const UNKNOWN_LENGTH: u8 = 0;
+    out.push(has_statement.into());
+    out.put_u128(gtid.uuid.as_u128());
+    out.put_u64_le(gtid.number);
+    out.push(LOGICAL_CLOCK);
+    out.put_u64_le(earlier);
+    out.put_u64_le(earlier + 1);
+    out.put_uint_le(commit_ts.ts().physical() * 1000, 7);
+    out.push(UNKNOWN_LENGTH);
+    out.put_u32_le(VERSION_NUMBER);
+}
+
+/// A statement that names the database of each table.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Query<'a> {
+    /// The database by which clients filter it.
+    pub database: &'a str,
+    /// The text.
+    pub sql: &'a str,
+    /// The session's time zone. `None`: UTC.
+    pub time_zone: Option<&'a str>,
+}
+
+impl Query<'_> {
+    /// The flag that keeps mysqlbinlog from printing USE.
+    pub(super) const SUPPRESS_USE: u16 = 8;
+
+    /// With `ends_at`, the event ends its group.
+    pub(super) fn put(&self, out: &mut Vec<u8>, ends_at: Option<CommitTs>) {
+        // The settings of a sink's session, each after its code.
+        const NO_FOREIGN_KEY_CHECKS: &[u8] = &[0, 0, 0, 0, 4];
+        const ZERO_IDS_AND_INVALID_DATES: &[u8] = &[1, 0, 0, 8, 2, 0, 0, 0, 0];
+        const UTF8MB4: &[u8] = &[4, 46, 0, 46, 0, 46, 0];
+        const EXPLICIT_TIMESTAMP_DEFAULTS: &[u8] = &[16, 1];
+        let zone = self.time_zone.unwrap_or("+00:00").as_bytes();
+        let settings = [
+            NO_FOREIGN_KEY_CHECKS,
+            ZERO_IDS_AND_INVALID_DATES,
+            UTF8MB4,
+            &[5, zone.len() as u8],
+            zone,
+            EXPLICIT_TIMESTAMP_DEFAULTS,
+        ];
+        out.extend([0; 8]);
+        out.extend([self.database.len() as u8, 0, 0]);
+        out.put_u16_le(settings.iter().map(|setting| setting.len() as u16).sum());
+        for part in settings.into_iter().chain([self.database.as_bytes(), &[0], self.sql.as_bytes()]) {
+            out.extend_from_slice(part);
+        }
+        if let Some(commit_ts) = ends_at {
+            out.extend(format!("{COMMIT_TS_COMMENT}{commit_ts} */").bytes());
+        }
+    }
+}

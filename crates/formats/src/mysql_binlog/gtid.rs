@@ -1,0 +1,100 @@
+//! Global transaction ids, and sets of them.
+
+use std::fmt;
+use std::ops::Range;
+
+use bytes::{Buf as _, BufMut as _};
+pub use uuid::Uuid;
+
+/// The id of a group.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Gtid {
+    /// The server.
+    pub uuid: Uuid,
+    /// It counts from 1.
+    pub number: u64,
+}
+
+impl Gtid {
+    /// Parses `UUID:NUMBER`.
+    pub fn parse(text: &str) -> Option<Self> {
+        let (uuid, number) = text.split_once(':')?;
+        Some(Gtid { uuid: uuid.parse().ok()?, number: number.parse().ok()? })
+    }
+}
+
+impl fmt::Display for Gtid {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.uuid, self.number)
+    }
+}
+
+/// Ranges of GTIDs. In our files, each UUID has one range, and the newest comes last.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct GtidSet(Vec<(Uuid, Range<u64>)>);
+
+impl GtidSet {
+    /// Reads the form that events and requests have.
+    pub fn decode(mut bytes: &[u8]) -> Option<Self> {
+        let mut ranges = Vec::new();
+        for _ in 0..bytes.try_get_u64_le().ok()? {
+            let uuid = Uuid::from_u128(bytes.try_get_u128().ok()?);
+            for _ in 0..bytes.try_get_u64_le().ok()? {
+                ranges.push((uuid, bytes.try_get_u64_le().ok()?..bytes.try_get_u64_le().ok()?));
+            }
+        }
+        Some(GtidSet(ranges))
+    }
+
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        out.put_u64_le(self.0.len() as u64);
+        for (uuid, numbers) in &self.0 {
+            out.put_u128(uuid.as_u128());
+            [1, numbers.start, numbers.end].into_iter().for_each(|number| out.put_u64_le(number));
+        }
+    }
+
+    /// The GTID after the highest one of a server.
+    pub fn next(&self, uuid: Uuid) -> Gtid {
+        Gtid {
+            uuid,
+            number: self.0.iter().filter(|range| range.0 == uuid).map(|range| range.1.end).max().unwrap_or(1),
+        }
+    }
+
+    pub(super) fn push(&mut self, Gtid { uuid, number }: Gtid) {
+        match self.0.last_mut() {
+            Some((last, numbers)) if *last == uuid && numbers.end == number => {
+                numbers.end = number.saturating_add(1)
+            }
+            _ => self.0.push((uuid, number..number.saturating_add(1))),
+        }
+    }
+
+    /// Whether it has this GTID.
+    pub fn contains(&self, gtid: Gtid) -> bool {
+        self.0.iter().any(|(uuid, numbers)| *uuid == gtid.uuid && numbers.contains(&gtid.number))
+    }
+
+    /// Whether each range of `other` lies in one of its own.
+    pub fn includes(&self, other: &GtidSet) -> bool {
+        other.0.iter().all(|(uuid, part)| {
+            self.0.iter().any(|(own, all)| own == uuid && all.start <= part.start && part.end <= all.end)
+        })
+    }
+
+    /// The UUIDs, the oldest first.
+    pub fn uuids(&self) -> impl DoubleEndedIterator<Item = Uuid> {
+        self.0.iter().map(|(uuid, _)| *uuid)
+    }
+}
+
+impl fmt::Display for GtidSet {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let text = |(uuid, numbers): &(Uuid, Range<u64>)| match numbers.end.saturating_sub(1) {
+            last if last == numbers.start => format!("{uuid}:{last}"),
+            last => format!("{uuid}:{}-{last}", numbers.start),
+        };
+        f.write_str(&self.0.iter().map(text).collect::<Vec<_>>().join(","))
+    }
+}

@@ -1,0 +1,135 @@
+//! Describes a table for the row events that follow, and writes their rows.
+
+use binlog_catalog::{Column, ColumnType, Row, TableRef, Value, tp};
+use bytes::BufMut as _;
+
+use super::column::ColumnFormat;
+use super::event::{put_counted, put_length};
+
+/// The fields of `binlog_row_metadata = FULL`.
+const SIGNEDNESS: u8 = 1;
+const CHARSETS: u8 = 3;
+const NAMES: u8 = 4;
+const SET_VALUES: u8 = 5;
+const ENUM_VALUES: u8 = 6;
+const PRIMARY_KEY: u8 = 8;
+const PRIMARY_KEY_WITH_PREFIXES: u8 = 9;
+const ENUM_AND_SET_CHARSETS: u8 = 11;
+const VISIBILITY: u8 = 12;
+
+/// One definition of a table.
+#[derive(Debug)]
+pub struct TableMap {
+    id: u64,
+    /// The visible columns, each with its position in a row.
+    columns: Vec<(usize, ColumnFormat)>,
+    body: Vec<u8>,
+}
+
+/// Appends bits, the lowest of each byte first.
+fn put_bits(out: &mut Vec<u8>, bits: impl IntoIterator<Item = bool>) {
+    let start = out.len();
+    for (index, bit) in bits.into_iter().enumerate() {
+        if index % 8 == 0 {
+            out.push(0);
+        }
+        out[start + index / 8] |= u8::from(bit) << (index % 8);
+    }
+}
+
+impl TableMap {
+    /// `stored_type` gives the type that a column has in MySQL.
+    pub fn new(TableRef { schema, table }: &TableRef, stored_type: impl Fn(&Column) -> ColumnType) -> Self {
+        let visible = table.columns.iter().enumerate().filter(|(_, column)| column.is_visible());
+        let stored: Vec<Column> = visible
+            .map(|(offset, column)| Column { offset, ty: stored_type(column), ..column.clone() })
+            .collect();
+        let columns: Vec<_> =
+            stored.iter().map(|column| (column.offset, ColumnFormat::of(&column.ty))).collect();
+        let (id, mut body) = (table.id.0.unsigned_abs(), Vec::new());
+        const EXACT_BIT_LENGTHS: u16 = 1;
+        body.put_uint_le(id, 6);
+        body.put_u16_le(EXACT_BIT_LENGTHS);
+        for name in [schema, table.name.as_str()] {
+            put_counted(&mut body, name.as_bytes());
+            body.push(0);
+        }
+        put_counted(&mut body, &Vec::from_iter(columns.iter().map(|(_, format)| format.code)));
+        put_counted(
+            &mut body,
+            &Vec::from_iter(columns.iter().flat_map(|(_, format)| format.metadata.clone())),
+        );
+        put_bits(&mut body, stored.iter().map(|column| !column.ty.is_not_null()));
+
+        let mut fields = std::collections::BTreeMap::<u8, Vec<u8>>::new();
+        let mut signs = Vec::new();
+        for (Column { name, ty, .. }, (_, format)) in stored.iter().zip(&columns) {
+            put_counted(fields.entry(NAMES).or_default(), name.as_bytes());
+            if ty.is_integer() || matches!(ty.tp, tp::FLOAT | tp::DOUBLE | tp::NEW_DECIMAL | tp::YEAR) {
+                signs.push(ty.is_unsigned() || ty.tp == tp::YEAR);
+            } else if matches!(ty.tp, tp::ENUM | tp::SET) {
+                put_length(fields.entry(ENUM_AND_SET_CHARSETS).or_default(), format.collation);
+                let values =
+                    fields.entry(if ty.tp == tp::SET { SET_VALUES } else { ENUM_VALUES }).or_default();
+                put_length(values, ty.elems.len());
+                ty.elems.iter().for_each(|value| put_counted(values, &format.text(value.as_bytes()).0));
+            } else if matches!(format.code, tp::VARCHAR | tp::STRING | tp::BLOB) {
+                put_length(fields.entry(CHARSETS).or_default(), format.collation);
+            }
+        }
+        // These have the highest bit of each byte first.
+        for (field, bits) in [(SIGNEDNESS, signs), (VISIBILITY, vec![true; stored.len()])] {
+            let bytes = fields.entry(field).or_default();
+            put_bits(bytes, bits);
+            bytes.iter_mut().for_each(|byte| *byte = byte.reverse_bits());
+        }
+        let key = table.row_key().map(|key| key.columns.as_slice()).unwrap_or_default();
+        let has_prefix = key.iter().any(|part| part.prefix.is_some());
+        for part in key {
+            let out =
+                fields.entry(if has_prefix { PRIMARY_KEY_WITH_PREFIXES } else { PRIMARY_KEY }).or_default();
+            put_length(out, stored.partition_point(|column| column.offset < part.offset));
+            if has_prefix {
+                put_length(out, part.prefix.unwrap_or(0) as usize);
+            }
+        }
+        for (field, bytes) in fields.iter().filter(|(_, bytes)| !bytes.is_empty()) {
+            body.push(*field);
+            put_counted(&mut body, bytes);
+        }
+        TableMap { id, columns, body }
+    }
+
+    /// The body of its event.
+    pub fn body(&self) -> &[u8] {
+        &self.body
+    }
+
+    /// Appends the start of a row event, whose rows have values in the same columns as `images`.
+    pub fn put_rows_start<'a>(&self, out: &mut Vec<u8>, images: impl Iterator<Item = &'a Row>) {
+        const ENDS_STATEMENT_WITHOUT_FOREIGN_KEY_CHECKS: u16 = 3;
+        const NO_EXTRA_DATA: u16 = 2;
+        out.put_uint_le(self.id, 6);
+        out.put_u16_le(ENDS_STATEMENT_WITHOUT_FOREIGN_KEY_CHECKS);
+        out.put_u16_le(NO_EXTRA_DATA);
+        put_length(out, self.columns.len());
+        for image in images {
+            put_bits(out, self.columns.iter().map(|(offset, _)| matches!(image.get(*offset), Some(Some(_)))));
+        }
+    }
+
+    /// Appends the values that a row has. With `may_change`, it replaces characters that a column cannot hold.
+    ///
+    /// # Errors
+    /// The position of a column that cannot hold its value.
+    pub fn put_row(&self, out: &mut Vec<u8>, row: &Row, may_change: bool) -> Result<(), usize> {
+        let values = || {
+            self.columns
+                .iter()
+                .filter_map(|(offset, format)| Some((*offset, format, row.get(*offset)?.as_ref()?)))
+        };
+        put_bits(out, values().map(|(.., value)| matches!(value, Value::Null)));
+        let mut values = values().filter(|(.., value)| !matches!(value, Value::Null));
+        values.try_for_each(|(offset, format, value)| format.put(out, value, may_change).ok_or(offset))
+    }
+}

@@ -1,0 +1,284 @@
+//! Appends groups to the files of a directory, and numbers them.
+//!
+//! **Invariant:** the files have each group once, and a synced group never changes. After a crash, the caller writes
+//! the groups after its checkpoint again, and the writer skips those that the files have.
+
+use std::fs::OpenOptions;
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+use binlog_types::CommitTs;
+
+use super::event::{self, CHECKSUM_LEN, HEADER_LEN, Header, MAGIC, MAX_EVENT_LEN, Query, kind};
+use super::gtid::{Gtid, GtidSet, Uuid};
+use super::reader::{FileReader, Point, Position, file_name, file_numbers};
+use crate::append_file::{AppendFile, delete_if_old, repair_end};
+use crate::files::WriterOptions;
+use crate::files::tail::LastRecords;
+
+/// The only writer of a directory. After an error, open a new one.
+#[derive(Debug)]
+pub struct Writer {
+    options: WriterOptions,
+    server_id: u32,
+    file: AppendFile,
+    end: Point,
+    groups_in_file: u64,
+    existing: LastRecords,
+    /// The unfinished group. `None`: there is none, or the files have it.
+    group: Option<(Gtid, CommitTs)>,
+    body: Vec<u8>,
+}
+
+/// Reads a file up to its end or its first damage. Returns the end of its groups, and their number.
+fn scan(dir: &Path, file: u64, last: &mut LastRecords) -> io::Result<(Point, u64)> {
+    let ((mut reader, mut end), mut groups) =
+        (FileReader::at_first_group(dir, file, Position::start_of(u64::MAX))?, 0);
+    loop {
+        match reader.next_group(&mut end) {
+            Ok(true) => last.add(LastRecords { commit_ts: end.commit_ts, count: 1 }),
+            Err(error) if error.kind() != io::ErrorKind::InvalidData => return Err(error),
+            _ => return Ok((end, groups)),
+        }
+        groups += 1;
+    }
+}
+
+/// A file gets its name only with its whole header.
+fn create_file(
+    options: &WriterOptions,
+    server_id: u32,
+    file: u64,
+    earlier: &GtidSet,
+) -> io::Result<AppendFile> {
+    const IGNORABLE: u16 = 0x80;
+    let (mut bytes, mut gtids) = (MAGIC.to_vec(), Vec::new());
+    earlier.encode(&mut gtids);
+    for (kind, flags, body) in
+        [(kind::FORMAT_DESCRIPTION, 0, event::format_description()), (kind::PREVIOUS_GTIDS, IGNORABLE, gtids)]
+    {
+        let (seconds, offset) = ((options.clock.unix_millis() / 1000) as u32, bytes.len() as u64);
+        Header { seconds, kind, server_id, flags, ..Header::default() }.put_at(&mut bytes, offset, &body);
+    }
+    let path = options.dir.join(file_name(file));
+    binlog_disk::replace_file(&path, &bytes)?;
+    AppendFile::open(&path)
+}
+
+impl Writer {
+    /// Continues the last file. Everything before `synced` must be intact.
+    pub fn open(options: WriterOptions, server_id: u32, synced: Position) -> io::Result<Self> {
+        if synced == Position::default() && file_numbers(&options.dir)?.is_empty() {
+            create_file(&options, server_id, 1, &GtidSet::default())?;
+        }
+        let (mut files, mut existing) = (file_numbers(&options.dir)?, LastRecords::default());
+        let last = files.pop().map(|file| scan(&options.dir, file, &mut existing)).transpose()?;
+        let (mut end, groups_in_file) = last.unwrap_or_default();
+        if end.position < synced {
+            return Err(io::Error::other(format!(
+                "the files were synced up to {synced}, but are intact only up to {}. Move them away, and write them again",
+                end.position
+            )));
+        }
+        if let Some(file) = files.pop().filter(|_| groups_in_file == 0) {
+            end.commit_ts = scan(&options.dir, file, &mut existing)?.0.commit_ts;
+        }
+        let path = options.dir.join(file_name(end.position.file));
+        let file = OpenOptions::new().write(true).open(&path)?;
+        repair_end(
+            &file,
+            &path,
+            (file.metadata()?.len() > end.position.offset).then_some(end.position.offset),
+        )?;
+        Ok(Writer {
+            options,
+            server_id,
+            file: AppendFile::open(&path)?,
+            end,
+            groups_in_file,
+            existing,
+            group: None,
+            body: Vec::new(),
+        })
+    }
+
+    /// The end of the last whole group.
+    pub fn end(&self) -> &Point {
+        &self.end
+    }
+
+    /// Writes a statement as a group of its own.
+    pub fn statement(
+        &mut self,
+        uuid: Uuid,
+        commit_ts: CommitTs,
+        query: Query<'_>,
+        changes_rows: bool,
+    ) -> io::Result<()> {
+        self.begin_group(uuid, commit_ts, true)?;
+        if !changes_rows {
+            self.build(kind::QUERY, |body| query.put(body, Some(commit_ts)))?;
+            return self.end_group();
+        }
+        for query in [Query { sql: "BEGIN", ..query }, query] {
+            self.build(kind::QUERY, |body| query.put(body, None))?;
+        }
+        self.commit()
+    }
+
+    /// Begins a transaction.
+    pub fn begin(&mut self, uuid: Uuid, commit_ts: CommitTs) -> io::Result<()> {
+        self.begin_group(uuid, commit_ts, false)?;
+        self.build(kind::QUERY, |body| Query { sql: "BEGIN", ..Query::default() }.put(body, None))
+    }
+
+    /// Adds an event to the transaction.
+    pub fn add(&mut self, kind: u8, body: &[u8]) -> io::Result<()> {
+        self.group.map_or(Ok(()), |(_, commit_ts)| self.append(kind, commit_ts, body))
+    }
+
+    /// Ends the transaction.
+    pub fn commit(&mut self) -> io::Result<()> {
+        let Some((_, commit_ts)) = self.group else { return Ok(()) };
+        self.add(kind::XID, &commit_ts.raw().to_le_bytes())?;
+        self.end_group()
+    }
+
+    /// Makes all whole groups durable. No further group may have a commit_ts at or below `complete_through`.
+    pub fn sync(&mut self, complete_through: CommitTs) -> io::Result<()> {
+        self.rotate(complete_through)?;
+        self.file.sync()
+    }
+
+    /// As [`crate::files::Writer::delete_old_files`].
+    pub fn delete_old_files(&self, retention: Duration, keep_from: u64) -> io::Result<()> {
+        for file in file_numbers(&self.options.dir)? {
+            let path = self.options.dir.join(file_name(file));
+            if file >= keep_from.min(self.end.position.file)
+                || !delete_if_old(&path, &self.options.clock, retention)?
+            {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the unfinished group, and syncs the others.
+    pub fn close(self) -> io::Result<()> {
+        self.file.close()
+    }
+
+    fn begin_group(&mut self, uuid: Uuid, commit_ts: CommitTs, has_statement: bool) -> io::Result<()> {
+        if self.existing.has_next(commit_ts) {
+            return Ok(());
+        }
+        self.rotate(commit_ts.ts().prev().into())?;
+        let (gtid, earlier) = (self.end.gtids.next(uuid), self.groups_in_file);
+        self.group = Some((gtid, commit_ts));
+        self.build(kind::GTID, |body| event::put_gtid(body, gtid, earlier, commit_ts, has_statement))
+    }
+
+    fn end_group(&mut self) -> io::Result<()> {
+        let Some((gtid, commit_ts)) = self.group.take() else { return Ok(()) };
+        self.end.gtids.push(gtid);
+        (self.end.position.offset, self.end.commit_ts) = (self.file.end(), commit_ts);
+        self.groups_in_file += 1;
+        self.file.finish()
+    }
+
+    /// Begins the next file if this one is full. The groups of one commit_ts stay in one file.
+    fn rotate(&mut self, complete_through: CommitTs) -> io::Result<()> {
+        let is_full = self.groups_in_file > 0 && self.file.complete() >= self.options.max_file_bytes;
+        if !is_full || self.group.is_some() || self.end.commit_ts > complete_through {
+            return Ok(());
+        }
+        let next = Position::start_of(self.end.position.file + 1);
+        self.append(kind::ROTATE, self.end.commit_ts, &event::rotate(&file_name(next.file), next.offset))?;
+        self.file.finish()?;
+        self.file.sync()?;
+        self.file = create_file(&self.options, self.server_id, next.file, &self.end.gtids)?;
+        (self.end.position, self.groups_in_file) = (Position { offset: self.file.end(), ..next }, 0);
+        Ok(())
+    }
+
+    fn build(&mut self, kind: u8, write: impl FnOnce(&mut Vec<u8>)) -> io::Result<()> {
+        let mut body = std::mem::take(&mut self.body);
+        body.clear();
+        write(&mut body);
+        self.add(kind, &body).map(|()| self.body = body)
+    }
+
+    fn append(&mut self, kind: u8, commit_ts: CommitTs, body: &[u8]) -> io::Result<()> {
+        if HEADER_LEN + body.len() + CHECKSUM_LEN > MAX_EVENT_LEN {
+            return Err(io::Error::other(format!("a row at commit_ts {commit_ts} has more than 1 GiB")));
+        }
+        let (seconds, offset) = ((commit_ts.ts().physical() / 1000) as u32, self.file.end());
+        let flags = if kind == kind::QUERY { Query::SUPPRESS_USE } else { 0 };
+        let header = Header { seconds, kind, server_id: self.server_id, flags, ..Header::default() };
+        self.file.add(|out| header.put_at(out, offset, body))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use binlog_types::SystemClock;
+
+    use super::*;
+
+    /// Writes a DDL and a transaction for each of three commit_ts.
+    fn write(dir: &Path, max_file_bytes: u64, synced: Position) -> io::Result<Writer> {
+        let options = WriterOptions {
+            dir: dir.into(),
+            max_file_bytes,
+            zone: jiff::tz::TimeZone::UTC,
+            clock: SystemClock::handle(),
+        };
+        let mut writer = Writer::open(options, 7, synced)?;
+        for commit_ts in (1..=3).map(CommitTs::new) {
+            writer.statement(
+                Uuid::max(),
+                commit_ts,
+                Query { sql: "DROP TABLE d.t", ..Query::default() },
+                false,
+            )?;
+            writer.begin(Uuid::max(), commit_ts)?;
+            writer.commit()?;
+        }
+        writer.sync(CommitTs::MAX).map(|()| writer)
+    }
+
+    #[test]
+    fn a_torn_end_is_written_again_but_synced_damage_is_an_error() {
+        let dir = tempfile::tempdir().unwrap();
+        let end = write(dir.path(), u64::MAX, Position::default()).unwrap().end;
+        let start = FileReader::at_first_group(dir.path(), 1, end.position).unwrap().1.position;
+        let path = dir.path().join(file_name(1));
+        let whole = std::fs::read(&path).unwrap();
+        for len in (start.offset as usize..whole.len() - CHECKSUM_LEN).step_by(5) {
+            std::fs::write(&path, [&whole[..len], &vec![0; len % 2 * 99]].concat()).unwrap();
+            assert!(
+                write(dir.path(), u64::MAX, end.position)
+                    .unwrap_err()
+                    .to_string()
+                    .contains("intact only up to")
+            );
+            assert_eq!(write(dir.path(), u64::MAX, start).unwrap().end, end);
+            assert_eq!(std::fs::read(&path).unwrap(), whole);
+        }
+    }
+
+    #[test]
+    fn rotation_takes_no_gtid_and_the_retention_keeps_the_last_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let first = write(dir.path(), 1, Position::default()).unwrap().end;
+        assert_eq!((first.position.file, first.last_gtid().unwrap().number), (4, 6));
+        assert_eq!(write(dir.path(), 1, Position::default()).unwrap().end, first);
+        std::fs::remove_file(dir.path().join(file_name(4))).unwrap();
+        let writer = write(dir.path(), 1, Position::default()).unwrap();
+        assert_eq!(writer.end, first);
+        std::thread::sleep(Duration::from_millis(5));
+        writer.delete_old_files(Duration::ZERO, u64::MAX).unwrap();
+        assert_eq!(file_numbers(dir.path()).unwrap(), [4]);
+    }
+}

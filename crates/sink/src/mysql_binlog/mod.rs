@@ -1,0 +1,234 @@
+//! Writes events as MySQL's binlog. docs/design/mysql-binlog.md explains the numbering.
+//!
+//! **Invariant:** readers learn only of groups that are durable.
+
+mod rows;
+mod state;
+
+use std::collections::VecDeque;
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use binlog_catalog::{Ddl, Event, SchemaChange, TableKind, Transaction};
+use binlog_formats::files::WriterOptions;
+use binlog_formats::mysql_binlog::event::Query;
+use binlog_formats::mysql_binlog::{Point, Uuid, Writer};
+use binlog_types::{CommitTs, SchemaVersion, StartTs, Zone};
+use tokio::sync::watch;
+
+use self::rows::RowEvents;
+pub use self::state::Identity;
+use self::state::{DdlState, State};
+use crate::ddl::recycle_bin::{BinContents, RecycleBin};
+pub use crate::ddl::shown::Definitions;
+use crate::ddl::{plan, split_statements};
+use crate::error::Error;
+use crate::position::Checkpoint;
+use crate::warn_once::WarnOnce;
+
+/// How to write the files.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// What decides the GTIDs.
+    pub identity: Identity,
+    /// The dialect.
+    pub definitions: Definitions,
+    /// Which dropped tables the replicas keep.
+    pub recycle_bin: RecycleBin,
+    /// The next file begins when one has this size.
+    pub max_file_bytes: u64,
+    /// Up to here, the sink replaces characters that a column cannot hold.
+    pub accepts_doubts_through: CommitTs,
+    /// Tells readers how far the files are.
+    pub tail: watch::Sender<Tail>,
+}
+
+/// The durable end of the files.
+#[derive(Clone, Debug, Default)]
+pub struct Tail {
+    /// The server UUID of new groups.
+    pub uuid: Uuid,
+    /// The server id of all events.
+    pub server_id: u32,
+    /// The end of the last group.
+    pub end: Point,
+    /// The last point before which the files have exactly the transactions through its commit_ts.
+    pub moment: Option<Point>,
+}
+
+#[derive(Debug)]
+pub(crate) struct BinlogWriter {
+    pub(crate) files: Writer,
+    dir: PathBuf,
+    options: Options,
+    state: State,
+    uuids: Vec<(CommitTs, Uuid)>,
+    /// The states that the DDLs above the checkpoint have left.
+    ddl_states: VecDeque<(CommitTs, DdlState)>,
+    transaction: Option<(CommitTs, StartTs)>,
+    rows: RowEvents,
+    warnings: WarnOnce,
+}
+
+impl BinlogWriter {
+    pub(crate) fn open(files: WriterOptions, options: Options) -> io::Result<Self> {
+        let (dir, state) = (files.dir.clone(), State::open(&files.dir, options.identity.clone())?);
+        let uuids = state.uuids();
+        // Some clients read it as a signed number, and operators choose small ids for their own servers.
+        let server_id = uuids[0].1.as_fields().0 >> 2 | 1 << 30;
+        let files = Writer::open(
+            WriterOptions { max_file_bytes: options.max_file_bytes, ..files },
+            server_id,
+            state.synced,
+        )?;
+        options.tail.send_modify(|tail| tail.server_id = server_id);
+        let (checkpoint, start) = (state.checkpoint, state.start());
+        let (ddl_states, transaction, rows, warnings) = Default::default();
+        let mut writer =
+            BinlogWriter { files, dir, options, state, uuids, ddl_states, transaction, rows, warnings };
+        tracing::info!(server_uuid = %writer.uuid_at(checkpoint), initial_commit_ts = %start, "opened MySQL's binlog");
+        writer.publish(checkpoint).map(|()| writer)
+    }
+
+    pub(crate) fn checkpoint(&self) -> Checkpoint {
+        Checkpoint {
+            commit_ts: self.state.checkpoint,
+            schema_version: SchemaVersion(self.state.schema_version),
+            consistent: false,
+        }
+    }
+
+    fn uuid_at(&self, commit_ts: CommitTs) -> Uuid {
+        self.uuids.iter().rfind(|(since, _)| *since <= commit_ts).map(|(_, uuid)| *uuid).unwrap_or_default()
+    }
+
+    /// Gives the groups from `since` on a new UUID.
+    pub(crate) fn add_break(&mut self, since: CommitTs, what: String) -> io::Result<()> {
+        let (written, late) = (self.files.end().commit_ts, format!("{what} at {since}, too late"));
+        if self.state.breaks.iter().any(|known| (known.0, &known.1) == (since, &what) || known.1 == late) {
+            return Ok(());
+        }
+        // If the files have passed it, they are unlike those of a drainer that has had the same order in time.
+        self.state.breaks.insert(if since > written {
+            (since, what)
+        } else {
+            (written.ts().next().into(), late)
+        });
+        self.uuids = self.state.uuids();
+        tracing::warn!(%since, server_uuid = %self.uuid_at(CommitTs::MAX), "the stream lacks changes, so it gets a new UUID");
+        self.state.save(&self.dir)
+    }
+
+    pub(crate) fn append(&mut self, event: &Event) -> Result<(), Error> {
+        match event {
+            Event::Transaction(transaction) => self.append_rows(transaction).map_err(Error::MySqlBinlog),
+            Event::Ddl(ddl) => self.append_ddl(ddl.clone()),
+        }
+    }
+
+    fn append_rows(&mut self, transaction: &Transaction) -> io::Result<()> {
+        let Transaction { commit_ts, start_ts, chunk, .. } = *transaction;
+        if self.transaction != Some((commit_ts, start_ts)) && !transaction.changes.is_empty() {
+            self.commit()?;
+            self.files.begin(self.uuid_at(commit_ts), commit_ts)?;
+            self.transaction = Some((commit_ts, start_ts));
+        }
+        let may_change = commit_ts <= self.options.accepts_doubts_through;
+        self.rows.write(&mut self.files, &self.options.definitions.0, transaction, may_change)?;
+        if chunk.through.is_none() { self.commit() } else { Ok(()) }
+    }
+
+    fn commit(&mut self) -> io::Result<()> {
+        self.transaction.take().map_or(Ok(()), |_| self.files.commit())
+    }
+
+    fn append_ddl(&mut self, mut ddl: Ddl) -> Result<(), Error> {
+        self.commit().map_err(Error::MySqlBinlog)?;
+        let mut state = self.ddl_states.back().map_or(&self.state.ddl, |(_, state)| state).clone();
+        self.prepare(&mut ddl, &mut state);
+        let mut bin =
+            BinContents::new(self.options.recycle_bin.clone(), state.recycle_bin.iter().map(String::as_str));
+        let uuid = self.uuid_at(ddl.commit_ts);
+        let mut write = |query: Query<'_>| {
+            let changes_rows = ["INSERT", "UPDATE", "DELETE"].iter().any(|verb| query.sql.starts_with(verb));
+            self.files.statement(uuid, ddl.commit_ts, query, changes_rows).map_err(Error::MySqlBinlog)
+        };
+        for (id, name) in bin.expired(ddl.commit_ts).into_iter().filter(|_| !ddl.early_index_drop) {
+            write(Query {
+                database: &name.schema,
+                sql: &format!("DROP TABLE IF EXISTS {}", name.quoted(false)),
+                time_zone: None,
+            })?;
+            bin.forget(id);
+        }
+        for statement in plan(&self.options.definitions.0, &ddl, &bin, false, &mut self.warnings)? {
+            let (database, time_zone) =
+                (&*statement.location.schema, statement.time_zone.as_ref().map(Zone::name));
+            split_statements(&statement.sql)
+                .into_iter()
+                .try_for_each(|sql| write(Query { database, sql, time_zone }))?;
+        }
+        for change in &ddl.changes {
+            bin.apply(change, ddl.commit_ts);
+        }
+        self.ddl_states.push_back((ddl.commit_ts, DdlState { recycle_bin: bin.names(), ..state }));
+        Ok(())
+    }
+
+    /// Removes what would stop a replica: views, whose text is TiDB's, and a repeated early index drop.
+    fn prepare(&mut self, ddl: &mut Ddl, state: &mut DdlState) {
+        ddl.changes.retain_mut(|change| {
+            for table in change.tables() {
+                self.rows.forget(table);
+                if table.table.kind == TableKind::View && !matches!(change, SchemaChange::DropDatabase { .. })
+                {
+                    self.warnings.report(format!(
+                        "MySQL's binlog leaves out the view `{}`.`{}`",
+                        table.schema, table.table.name
+                    ));
+                    return false;
+                }
+            }
+            if let SchemaChange::AlterTable { before, after } = change
+                && ddl.early_index_drop
+            {
+                let stays = |id| after.table.indexes.iter().any(|index| index.id == id);
+                Arc::make_mut(&mut before.table).indexes.retain(|index| {
+                    stays(index.id) || state.dropped_indexes.insert((after.table.id.0, index.id))
+                });
+            }
+            true
+        });
+    }
+
+    /// Makes all whole groups durable, and tells the readers. No further event is at or below `complete_through`.
+    pub(crate) fn publish(&mut self, complete_through: CommitTs) -> io::Result<()> {
+        // The filter may have removed the last chunk of a transaction.
+        if self.transaction.is_some_and(|(commit_ts, _)| commit_ts <= complete_through) {
+            self.commit()?;
+        }
+        self.files.sync(complete_through)?;
+        let end = self.files.end();
+        self.options.tail.send_modify(|tail| {
+            if end.commit_ts <= complete_through
+                && tail.moment.as_ref().is_none_or(|last| last.commit_ts <= complete_through)
+            {
+                tail.moment = Some(Point { commit_ts: complete_through, ..end.clone() });
+            }
+            (tail.uuid, tail.end) = (self.uuid_at(complete_through.max(end.commit_ts)), end.clone());
+        });
+        Ok(())
+    }
+
+    pub(crate) fn save(&mut self, checkpoint: Checkpoint) -> io::Result<()> {
+        self.publish(checkpoint.commit_ts)?;
+        while let Some((_, state)) = self.ddl_states.pop_front_if(|(at, _)| *at <= checkpoint.commit_ts) {
+            self.state.ddl = state;
+        }
+        (self.state.checkpoint, self.state.schema_version) =
+            (checkpoint.commit_ts, checkpoint.schema_version.0);
+        self.state.synced = self.files.end().position;
+        self.state.save(&self.dir)
+    }
+}

@@ -1,0 +1,157 @@
+//! Writes the row changes of a transaction as row events.
+
+use std::borrow::Cow;
+use std::collections::{HashMap, HashSet};
+use std::io;
+use std::sync::Arc;
+
+use binlog_catalog::{ChangeKind, Column, Row, RowChange, TableRef, Transaction, Value};
+use binlog_database::literal::{decode_text, is_latin1};
+use binlog_formats::mysql_binlog::event::kind;
+use binlog_formats::mysql_binlog::{TableMap, Writer};
+use binlog_types::{RecordId, TableId};
+
+use crate::ddl::dialect::Dialect;
+use crate::ddl::stored_type;
+use crate::dml::placeholder::with_placeholders;
+use crate::position::RowProgress;
+use crate::sql::layout::Layout;
+
+/// An event ends with the row that makes it this large.
+const EVENT_BYTES: usize = 64 << 10;
+
+#[derive(Debug, Default)]
+pub(super) struct RowEvents {
+    tables: HashMap<TableId, MappedTable>,
+    /// The body of the unfinished event, and the start of one for the next row.
+    buffers: [Vec<u8>; 2],
+}
+
+#[derive(Debug)]
+struct MappedTable {
+    layout: Layout,
+    map: TableMap,
+    has_latin1: bool,
+}
+
+fn is_same(a: &TableRef, b: &TableRef) -> bool {
+    Arc::ptr_eq(&a.table, &b.table) && a.schema == b.schema
+}
+
+impl RowEvents {
+    pub(super) fn forget(&mut self, table: &TableRef) {
+        self.tables.remove(&table.table.id);
+    }
+
+    /// With `may_change`, it replaces characters that a column cannot hold.
+    pub(super) fn write(
+        &mut self,
+        writer: &mut Writer,
+        dialect: &Dialect,
+        transaction: &Transaction,
+        may_change: bool,
+    ) -> io::Result<()> {
+        let record = RecordId { commit_ts: transaction.commit_ts, start_ts: transaction.start_ts };
+        let mut progress = RowProgress { record, applied_changes: transaction.chunk.before };
+        for changes in transaction.changes.chunk_by(|a, b| is_same(&a.table, &b.table)) {
+            let Some(RowChange { table, .. }) = changes.first() else { continue };
+            let mapped =
+                self.tables.entry(table.table.id).or_insert_with(|| MappedTable::new(dialect, table));
+            if !is_same(&mapped.layout.table, table) {
+                *mapped = MappedTable::new(dialect, table);
+            }
+            let ([body, start], mut open_kind) = (&mut self.buffers, 0);
+            // The keyless rows that the updates of the unfinished event have made.
+            let mut results = HashSet::new();
+            for change in changes {
+                progress.applied_changes += 1;
+                let (kind, before, after) = match &change.kind {
+                    ChangeKind::Insert(row) => (kind::WRITE_ROWS, None, Some(row)),
+                    ChangeKind::Update { before, after } => (kind::UPDATE_ROWS, Some(before), Some(after)),
+                    ChangeKind::Delete(row) => (kind::DELETE_ROWS, Some(row), None),
+                };
+                let images = [
+                    before.map(|row| mapped.image(row, None)),
+                    after.map(|row| mapped.image(row, Some(progress))),
+                ];
+                start.clear();
+                mapped.map.put_rows_start(start, images.iter().flatten().map(AsRef::as_ref));
+                // A replica looks for all keyless rows of an event at once. It would miss one that changes twice.
+                let keyless = before.zip(after).filter(|_| mapped.layout.key_offsets.is_none());
+                let changes_again =
+                    keyless.is_some_and(|(before, _)| results.contains(&mapped.bytes_of(before)));
+                if kind != open_kind || changes_again || body.len() >= EVENT_BYTES || !body.starts_with(start)
+                {
+                    mapped.finish_event(writer, std::mem::replace(&mut open_kind, kind), body)?;
+                    body.extend_from_slice(start);
+                    results.clear();
+                }
+                results.extend(keyless.map(|(_, after)| mapped.bytes_of(after)));
+                for image in images.iter().flatten() {
+                    mapped.map.put_row(body, image, may_change).map_err(|offset| {
+                        let (at, column) = (mapped.layout.location_at(record.commit_ts), &table.table.columns[offset].name);
+                        io::Error::other(format!(
+                            "{at}: MySQL cannot hold a value of column `{column}`. -accept-doubts-through {} replaces invalid \
+                             characters, and `binlogctl skip` leaves the transaction out", record.commit_ts
+                        ))
+                    })?;
+                }
+            }
+            mapped.finish_event(writer, open_kind, body)?;
+        }
+        Ok(())
+    }
+}
+
+impl MappedTable {
+    fn new(dialect: &Dialect, table: &TableRef) -> Self {
+        let map = TableMap::new(table, |column| stored_type(dialect, &table.table, column));
+        MappedTable { layout: Layout::new(table), map, has_latin1: table.table.columns.iter().any(is_latin1) }
+    }
+
+    fn bytes_of(&self, row: &Row) -> Option<Vec<u8>> {
+        let mut bytes = Vec::new();
+        self.map.put_row(&mut bytes, row, true).ok().map(|()| bytes)
+    }
+
+    fn finish_event(&self, writer: &mut Writer, kind: u8, body: &mut Vec<u8>) -> io::Result<()> {
+        if !body.is_empty() {
+            writer.add(kind::TABLE_MAP, self.map.body())?;
+            writer.add(kind, body)?;
+            body.clear();
+        }
+        Ok(())
+    }
+
+    /// Gives a row the values that it lacks, because most clients need all. `written` is set for an image after the change.
+    fn image<'a>(&self, row: &'a Row, written: Option<RowProgress>) -> Cow<'a, Row> {
+        if !self.has_latin1 && row.iter().all(Option::is_some) {
+            return Cow::Borrowed(row);
+        }
+        let (layout, table) = (&self.layout, &self.layout.table.table);
+        // A replica finds a keyless row by all values of the image.
+        let may_add = written.is_some() || layout.key_offsets.is_some() && layout.has_key_values(row);
+        let mut row =
+            written.map_or_else(|| row.clone(), |progress| with_placeholders(layout, row, progress));
+        let is_indexed = |column: &Column| {
+            table.indexes.iter().flat_map(|index| &index.columns).any(|part| part.offset == column.offset)
+        };
+        for (value, column) in row.iter_mut().zip(&table.columns) {
+            match value {
+                Some(Value::Text(bytes)) if is_latin1(column) && std::str::from_utf8(bytes).is_err() => {
+                    *bytes = decode_text(bytes, column).into()
+                }
+                // A replica would store a made-up value. It computes one that is left out.
+                None if column.is_generated()
+                    && (column.generated_stored || column.ty.is_not_null() || is_indexed(column)) => {}
+                None if may_add && column.is_generated() => *value = Some(Value::Null),
+                None if may_add => {
+                    let other = || if column.ty.is_not_null() { column.zero() } else { Value::Null };
+                    *value = Some(column.origin_value().ok().flatten().unwrap_or_else(other));
+                }
+                _ => {}
+            }
+        }
+        Cow::Owned(row)
+    }
+}

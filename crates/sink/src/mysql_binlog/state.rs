@@ -1,0 +1,133 @@
+//! `tidb-bin.json`, beside the files: what decides their GTIDs, and how far they are complete.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::path::Path;
+
+use binlog_disk::checksum;
+use binlog_formats::mysql_binlog::{Position, Uuid, file_numbers};
+use binlog_types::CommitTs;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+
+const FILE_NAME: &str = "tidb-bin.json";
+/// The version of this file, and of the numbering. Raise it if any event takes another number of GTIDs than before.
+const VERSION: u32 = 1;
+
+/// All that two drainers must share to write the same GTIDs.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Identity {
+    /// The files have the transactions above this.
+    pub start: CommitTs,
+    /// Whether the pumps capture. `None`: no pump is registered.
+    pub captures: Option<bool>,
+    /// The cluster, and the settings that select and name the tables.
+    pub settings: String,
+}
+
+/// What earlier DDLs mean for the statements of later ones.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct DdlState {
+    /// The names in the replicas' recycle bin.
+    pub(super) recycle_bin: Vec<String>,
+    /// The ids of table and index for each early index drop. A stream that starts again repeats it, but a replica
+    /// cannot drop an index twice.
+    pub(super) dropped_indexes: BTreeSet<(i64, i64)>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct State {
+    version: u32,
+    identity: Identity,
+    /// From each commit_ts on, the stream lacks something, and has a new UUID.
+    pub(super) breaks: BTreeSet<(CommitTs, String)>,
+    pub(super) checkpoint: CommitTs,
+    pub(super) schema_version: i64,
+    pub(super) synced: Position,
+    /// As of the checkpoint.
+    pub(super) ddl: DdlState,
+}
+
+impl State {
+    /// Reads the state of a directory, or saves a new one. Later starts keep the first `start` and `captures`.
+    pub(super) fn open(dir: &Path, identity: Identity) -> io::Result<Self> {
+        let path = dir.join(FILE_NAME);
+        let refuse = |why: String| Err(io::Error::other(format!("{}: {why}", path.display())));
+        let state = match std::fs::read(&path) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return refuse(error.to_string()),
+            Err(_) if !file_numbers(dir)?.is_empty() => {
+                return refuse("it is missing. Move the files away, and write them again".to_owned());
+            }
+            Err(_) if identity.captures.is_none() => {
+                return refuse("no pump is registered. Start the pumps first".to_owned());
+            }
+            Err(_) => {
+                let state =
+                    State { version: VERSION, checkpoint: identity.start, identity, ..State::default() };
+                return state.save(dir).map(|()| state);
+            }
+            Ok(bytes) => Self::parse(&bytes).or_else(refuse)?,
+        };
+        if state.identity.settings != identity.settings {
+            return refuse(format!(
+                "the files were written for {}, and this drainer has {}. Give it new directories, and its clients a new snapshot",
+                state.identity.settings, identity.settings
+            ));
+        }
+        Ok(state)
+    }
+
+    fn parse(bytes: &[u8]) -> Result<Self, String> {
+        checksum::verify(bytes).map_err(|error| error.to_string())?;
+        let state: State = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
+        if state.version == VERSION {
+            Ok(state)
+        } else {
+            Err("a later version of this program has written it".to_owned())
+        }
+    }
+
+    pub(super) fn save(&self, dir: &Path) -> io::Result<()> {
+        binlog_disk::replace_file(
+            &dir.join(FILE_NAME),
+            checksum::add_to_json(&serde_json::to_string(self)?).as_bytes(),
+        )
+    }
+
+    pub(super) fn start(&self) -> CommitTs {
+        self.identity.start
+    }
+
+    /// Each UUID, with the commit_ts from which it counts.
+    pub(super) fn uuids(&self) -> Vec<(CommitTs, Uuid)> {
+        let Identity { start, captures, settings } = &self.identity;
+        let first =
+            (CommitTs::ZERO, format!("{} {start} {} {settings}", self.version, *captures == Some(true)));
+        let mut hash = Sha256::new();
+        let next = |(since, text): &(CommitTs, String)| {
+            hash.update(format!("{since} {text}\n"));
+            let digest = hash.clone().finalize();
+            (*since, Uuid::from_bytes(std::array::from_fn(|index| digest[index])))
+        };
+        [&first].into_iter().chain(&self.breaks).map(next).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn version_1_opens_with_the_same_uuids() {
+        let file = binlog_testkit::fixtures::testdata_dir().join("formats/tidb-bin-1.json");
+        let state = State::parse(&std::fs::read(file).unwrap()).unwrap();
+        assert_eq!(
+            Vec::from_iter(state.uuids().iter().map(|(_, uuid)| uuid.to_string())),
+            ["3e1e1fa5-a04a-6fab-12ad-938e52244bef", "6f55f8b7-358b-21da-ed06-bbb3f3889bae"]
+        );
+        assert_eq!(
+            (state.synced.to_string().as_str(), state.ddl.recycle_bin.len()),
+            ("tidb-bin.000002:197", 1)
+        );
+    }
+}

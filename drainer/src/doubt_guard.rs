@@ -1,0 +1,33 @@
+//! Keeps MySQL's binlog from passing a doubt in silence. Its clients have no way to learn of one.
+
+use binlog_catalog::Event;
+use binlog_sink::{Doubts, Sink};
+use binlog_types::{CommitTs, Doubt, DoubtCause};
+
+/// Returns the first doubt before which the stream must stop. A skip or a gap is an operator's order, and only starts a
+/// new UUID. `found` has the doubts that came with `events`.
+pub(crate) async fn check(
+    sink: &mut Sink,
+    mut found: Vec<Doubt>,
+    events: &[Event],
+    accepted_through: CommitTs,
+) -> Result<Option<Doubt>, binlog_sink::Error> {
+    for event in events {
+        if let Event::Ddl(ddl) = event {
+            let of_ddl = Doubts::default();
+            of_ddl.follow(ddl);
+            found.extend(of_ddl.list());
+        }
+    }
+    for doubt in &found {
+        match doubt.cause {
+            DoubtCause::Skip => sink.add_break(doubt.since, "skip".to_owned()).await?,
+            DoubtCause::Gap => sink.add_break(doubt.since.ts().next().into(), doubt.reason.clone()).await?,
+            _ => {}
+        }
+    }
+    found.retain(|doubt| {
+        doubt.since > accepted_through && !matches!(doubt.cause, DoubtCause::Skip | DoubtCause::Gap)
+    });
+    Ok(found.into_iter().min_by_key(|doubt| doubt.since))
+}

@@ -1,0 +1,131 @@
+//! Validates the settings of `-dest-db-type mysql-binlog`.
+
+use std::fmt;
+
+use binlog_cli::HostPort;
+use binlog_types::{ByteSize, CommitTs, TlsConfig};
+
+use crate::config::{Config, Syncer, TableName};
+use crate::destination::decrypt;
+use crate::error::{Error, refuse};
+
+const DB_TYPE: &str = "mysql-binlog";
+/// MySQL's own limits for `max_binlog_size`.
+const FILE_SIZES: std::ops::RangeInclusive<u64> = 4096..=1 << 30;
+
+#[derive(Clone)]
+pub(crate) struct BinlogSettings {
+    /// `None`: the drainer only writes the files.
+    pub(crate) addr: Option<HostPort>,
+    pub(crate) user: String,
+    pub(crate) password: String,
+    pub(crate) tls: TlsConfig,
+    pub(crate) file_size: ByteSize,
+    pub(crate) accepts_doubts_through: CommitTs,
+    /// The settings that decide which groups the files have.
+    pub(crate) selection: String,
+}
+
+impl fmt::Debug for BinlogSettings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("BinlogSettings").field("addr", &self.addr).finish_non_exhaustive()
+    }
+}
+
+impl BinlogSettings {
+    /// `None`: the drainer has another destination.
+    pub(crate) fn parse(
+        config: &Config,
+        env: &impl Fn(&str) -> Option<String>,
+    ) -> Result<Option<Self>, Error> {
+        let (to, listens) = (&config.syncer.to, !config.mysql_addr.is_empty());
+        if config.syncer.db_type != DB_TYPE {
+            return if listens { refuse("-mysql-addr needs -dest-db-type mysql-binlog") } else { Ok(None) };
+        }
+        let password = decrypt("syncer.to.encrypted_password", &to.encrypted_password, env)?
+            .unwrap_or_else(|| to.password.clone());
+        let addr = HostPort::parse(&config.mysql_addr);
+        let problems = [
+            (listens && addr.is_none(), "bad mysql-addr: write host:port"),
+            (
+                listens && (to.user.is_empty() || password.is_empty()),
+                "-mysql-addr needs the account of its clients: set user and password in [syncer.to]",
+            ),
+            (binlog_bucket::is_url(&to.dir), "MySQL's binlog needs a directory, not a bucket"),
+            (!FILE_SIZES.contains(&config.mysql_file_size.0), "-mysql-file-size must be from 4KiB to 1GiB"),
+            (
+                config.copy || config.repair || !config.compare_every.is_empty(),
+                "-copy, -compare-every and -repair need a database as the destination",
+            ),
+        ];
+        if let Some((_, text)) = problems.iter().find(|(is_there, _)| *is_there) {
+            return refuse(*text);
+        }
+        Ok(Some(BinlogSettings {
+            addr,
+            user: to.user.clone(),
+            password,
+            tls: to.security.clone(),
+            file_size: config.mysql_file_size,
+            accepts_doubts_through: CommitTs::new(config.accept_doubts_through),
+            selection: selection(&config.syncer),
+        }))
+    }
+}
+
+/// The server UUID derives from this text, so its form must never change.
+fn selection(syncer: &Syncer) -> String {
+    let sorted = |mut names: Vec<String>| {
+        names.sort();
+        names.join(" ")
+    };
+    let tables = |list: &[TableName]| {
+        sorted(list.iter().map(|name| format!("{}.{}", name.db_name, name.tbl_name)).collect())
+    };
+    let routes = syncer.route.iter().map(|route| {
+        format!(
+            "{}.{}:{}.{}",
+            route.source.schema, route.source.table, route.target.schema, route.target.table
+        )
+    });
+    let rules = syncer.table_migrate_rule.iter().flat_map(|tables| {
+        let rules = tables.binlog_filter_rule.iter().filter_map(|name| syncer.binlog_filter_rule.get(name));
+        rules.map(|rule| {
+            serde_json::json!([
+                tables.source.schema,
+                tables.source.table,
+                syncer.case_sensitive,
+                rule.ignore_event,
+                rule.ignore_sql
+            ])
+            .to_string()
+        })
+    });
+    let parts = [
+        ("databases", sorted(syncer.replicate_do_db.clone())),
+        ("tables", tables(&syncer.replicate_do_table)),
+        ("without databases", sorted(syncer.ignore_schemas.clone())),
+        ("without tables", tables(&syncer.ignore_table)),
+        ("routes", sorted(routes.collect())),
+        ("rules", rules.collect()),
+        ("sync-ddl", syncer.sync_ddl.to_string()),
+        ("unknown-ddl", syncer.unknown_ddl.clone()),
+        ("recycle-bin", syncer.recycle_bin.clone()),
+    ];
+    parts
+        .iter()
+        .filter(|(_, value)| !value.is_empty())
+        .map(|(name, value)| format!(", {name} {value}"))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_text_of_the_default_selection_is_frozen() {
+        let frozen = ", without databases INFORMATION_SCHEMA PERFORMANCE_SCHEMA mysql, sync-ddl true, unknown-ddl store";
+        assert_eq!(selection(&Syncer::default()), frozen);
+    }
+}

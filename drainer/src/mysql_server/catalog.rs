@@ -1,0 +1,188 @@
+//! The databases and tables of one moment, as clients see them: after the filter and the routes, in MySQL's dialect.
+
+use std::collections::BTreeMap;
+
+use binlog_catalog::sql::backtick;
+use binlog_catalog::{Column, Database, TableRef};
+use binlog_sink::bulk::replicated_columns;
+use binlog_sink::mysql_binlog::Definitions;
+use binlog_snapshot::TablePair;
+
+use super::relation::Relation;
+use super::statement::Words;
+use super::wire::Refusal;
+use crate::context::Context;
+use crate::name::Name;
+use crate::source::failure::Failure;
+use crate::source::schema::Schema;
+
+#[derive(Debug)]
+pub(super) struct Catalog {
+    definitions: Definitions,
+    /// The name, the character set and the collation, by the name in lower case.
+    databases: BTreeMap<String, [String; 3]>,
+    /// By the [`Name::key`] of the target.
+    tables: BTreeMap<Name, TablePair>,
+}
+
+impl Catalog {
+    pub(super) fn new(context: &Context, schema: &Schema) -> Result<Self, Failure> {
+        let (routes, definitions) =
+            (&context.settings.routes, Definitions::new(context.cluster.compares_bytes));
+        let mut databases = BTreeMap::new();
+        let usual = Database {
+            charset: "utf8mb4".to_owned(),
+            collate: "utf8mb4_bin".to_owned(),
+            ..Database::default()
+        };
+        let routed = schema
+            .databases
+            .iter()
+            .map(|database| (routes.target(&Name::new(&database.name, "")).database, &**database));
+        // `mysqldump --all-databases` dumps nothing unless it finds the database `mysql`.
+        for (name, database) in
+            routes.databases_of_tables().chain(["mysql"]).map(|name| (name.to_owned(), &usual)).chain(routed)
+        {
+            let (charset, collation) =
+                definitions.charset(if database.collate.is_empty() { &usual } else { database });
+            databases.insert(name.to_lowercase(), [name, charset, collation]);
+        }
+        let tables =
+            schema.objects.values().filter(|object| object.table.kind == binlog_catalog::TableKind::Table);
+        let tables = tables.map(|table| routes.pair(table).map(|pair| (Name::of(&pair.target).key(), pair)));
+        Ok(Catalog { definitions, databases, tables: tables.collect::<Result<_, _>>()? })
+    }
+
+    pub(super) fn table(&self, name: &Name) -> Result<&TablePair, Refusal> {
+        self.tables
+            .get(&name.key())
+            .ok_or_else(|| Refusal::Error(1146, format!("Table '{name}' doesn't exist")))
+    }
+
+    fn database(&self, name: &str) -> Result<&[String; 3], Refusal> {
+        self.databases
+            .get(&name.to_lowercase())
+            .ok_or_else(|| Refusal::Error(1049, format!("Unknown database '{name}'")))
+    }
+
+    fn targets(&self) -> impl Iterator<Item = &TableRef> {
+        self.tables.values().map(|pair| &pair.target)
+    }
+
+    /// For each column: name, type, NULL, key, default, extra, collation, comment.
+    fn columns(&self, TableRef { table, .. }: &TableRef) -> Vec<Vec<Option<String>>> {
+        let (key, written) = (
+            table.key_columns().unwrap_or_default(),
+            replicated_columns(table, binlog_database::DbKind::MySql),
+        );
+        let describe = |column: &Column| {
+            let (ty, collation) = self.definitions.column(table, column);
+            let ty = if column.ty.elems.is_empty() {
+                ty.to_lowercase()
+            } else {
+                ty.replacen(&column.ty.name().to_uppercase(), column.ty.name(), 1)
+            };
+            let extra = match written.contains(&column.offset) {
+                true => "",
+                false if column.generated_stored => "STORED GENERATED",
+                false => "VIRTUAL GENERATED",
+            };
+            let first: [&str; 4] = [
+                &column.name,
+                &ty,
+                if column.ty.is_not_null() { "NO" } else { "YES" },
+                if key.contains(&column.offset) { "PRI" } else { "" },
+            ];
+            let default = column.default.as_ref().map(|text| String::from_utf8_lossy(text).into_owned());
+            first
+                .map(|text| Some(text.to_owned()))
+                .into_iter()
+                .chain([default, Some(extra.to_owned()), collation, Some(column.comment.clone())])
+                .collect()
+        };
+        table.columns.iter().filter(|column| column.is_visible()).map(describe).collect()
+    }
+
+    /// Answers a SHOW, up to its LIKE or WHERE.
+    pub(super) fn show(&self, words: &mut Words<'_>, database: &str) -> Result<Relation, Refusal> {
+        let database_in = |words: &mut Words<'_>, usual: &str| {
+            words.take("from|in").then(|| words.value()).flatten().unwrap_or(usual.to_owned())
+        };
+        let table_in = |words: &mut Words<'_>| {
+            let name = words.table(database).unwrap_or_default();
+            self.table(&Name::new(&database_in(words, &name.database), &name.table)).map(|pair| &pair.target)
+        };
+        let names_in = |database: String| {
+            self.targets()
+                .filter(move |table| table.schema.eq_ignore_ascii_case(&database))
+                .map(|table| table.table.name.as_str())
+        };
+        let is_full = words.take("full");
+        Ok(if words.take("databases|schemas") {
+            Relation::new("Database", self.databases.values())
+        } else if words.take("tables") {
+            let [name, ..] = self.database(&database_in(words, database))?;
+            let columns =
+                format!("Tables_in_{}{}", name.replace(',', "_"), if is_full { ",Table_type" } else { "" });
+            Relation::new(&columns, names_in(name.clone()).map(|table| [table, "BASE TABLE"]))
+        } else if words.take("table status") {
+            const COLUMNS: &str = "Name,Engine,Version,Row_format,Rows,Avg_row_length,Data_length,Max_data_length,Index_length,\
+                Data_free,Auto_increment,Create_time,Update_time,Check_time,Collation,Checksum,Create_options,Comment";
+            // Debezium reads a table into memory if it has few rows. So an unknown number must be a large one.
+            Relation::new(
+                COLUMNS,
+                names_in(database_in(words, database))
+                    .map(|table| [table, "InnoDB", "10", "Dynamic", "1000000"]),
+            )
+        } else if words.take("create database|create schema") {
+            words.take("if not exists");
+            let [name, charset, collation] = self.database(&words.value().unwrap_or_default())?;
+            let sql = format!(
+                "CREATE DATABASE IF NOT EXISTS {} DEFAULT CHARACTER SET {charset} COLLATE {collation}",
+                backtick(name)
+            );
+            Relation::new("Database,Create Database", [[name, &sql]])
+        } else if words.take("create table") {
+            let table = table_in(words)?;
+            Relation::new("Table,Create Table", [[table.table.name.clone(), self.definitions.table(table)]])
+        } else if words.take("columns from|columns in|fields from|fields in") {
+            let columns = format!(
+                "Field,Type,Null,Key,Default,Extra{}",
+                if is_full { ",Collation,Comment" } else { "" }
+            );
+            Relation::with_nulls(&columns, self.columns(table_in(words)?))
+        } else {
+            return Err(Refusal::unsupported("this SHOW"));
+        })
+    }
+
+    /// A table of `information_schema`, by its name in lower case.
+    pub(super) fn information(&self, name: &str) -> Result<Relation, Refusal> {
+        Ok(match name {
+            "schemata" => Relation::new(
+                "SCHEMA_NAME,DEFAULT_CHARACTER_SET_NAME,DEFAULT_COLLATION_NAME",
+                self.databases.values(),
+            ),
+            "tables" => Relation::new(
+                "TABLE_SCHEMA,TABLE_NAME,TABLE_TYPE,ENGINE,TABLE_ROWS",
+                self.targets()
+                    .map(|table| [&table.schema, table.table.name.as_str(), "BASE TABLE", "InnoDB"]),
+            ),
+            "columns" => {
+                const COLUMNS: &str = "TABLE_SCHEMA,TABLE_NAME,ORDINAL_POSITION,DATA_TYPE,CHARACTER_SET_NAME,COLUMN_NAME,COLUMN_TYPE,\
+                    IS_NULLABLE,COLUMN_KEY,COLUMN_DEFAULT,EXTRA,COLLATION_NAME,COLUMN_COMMENT,GENERATION_EXPRESSION";
+                let first_word =
+                    |text: &Option<String>| Some(text.as_ref()?.split(['(', ' ', '_']).next()?.to_owned());
+                let rows = self.targets().flat_map(|table| {
+                    (1..).zip(self.columns(table)).map(move |(number, row): (u32, _)| {
+                        let place = [table.schema.to_string(), table.table.name.clone(), number.to_string()]
+                            .map(Some);
+                        [&place[..], &[first_word(&row[1]), first_word(&row[6])], &row].concat()
+                    })
+                });
+                Relation::with_nulls(COLUMNS, rows.collect())
+            }
+            _ => return Err(Refusal::Error(1109, format!("Unknown table '{name}' in information_schema"))),
+        })
+    }
+}

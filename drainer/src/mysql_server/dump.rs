@@ -1,0 +1,225 @@
+//! Sends the events of the files to one client:
+//! <https://dev.mysql.com/doc/dev/mysql-server/latest/page_protocol_com_binlog_dump.html>.
+//!
+//! Each client reads the files itself, so a slow one holds back neither the writer nor the others.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use binlog_formats::mysql_binlog::event::{self, Header, kind};
+use binlog_formats::mysql_binlog::{FileReader, GtidSet, Position, file_name, file_numbers};
+use binlog_sink::mysql_binlog::Tail;
+use bytes::Buf as _;
+use tokio::io::AsyncReadExt as _;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until};
+
+use super::wire::{Packets, Refusal, Wire};
+
+pub(super) const BY_POSITION: u8 = 0x12;
+pub(super) const BY_GTID: u8 = 0x1e;
+/// One step skips at most this many events, so that the client gets its heartbeats.
+const MAX_STEP_EVENTS: usize = 100_000;
+
+#[derive(Debug)]
+pub(super) struct Request {
+    /// Whether to wait for new events at the end.
+    follows: bool,
+    /// Empty: the first file that the client needs.
+    file: String,
+    offset: u64,
+    /// The groups that the client has.
+    gtids: Option<GtidSet>,
+}
+
+impl Request {
+    pub(super) fn parse(mut packet: &[u8]) -> Option<Self> {
+        const NON_BLOCK: u16 = 1;
+        let by_gtid = packet.try_get_u8().ok()? == BY_GTID;
+        let mut offset = if by_gtid { 0 } else { packet.try_get_u32_le().ok()?.into() };
+        let (flags, server_id) = (packet.try_get_u16_le().ok()?, packet.try_get_u32_le().ok()?);
+        let (mut file, mut gtids) = (packet, None);
+        if by_gtid {
+            let len = packet.try_get_u32_le().ok()? as usize;
+            (file, offset) = (packet.split_off(..len)?, packet.try_get_u64_le().ok()?);
+            gtids = Some(
+                packet
+                    .get(4..)
+                    .filter(|set| !set.is_empty())
+                    .map_or(Some(GtidSet::default()), GtidSet::decode)?,
+            );
+        }
+        let file = String::from_utf8_lossy(file).trim_end_matches('\0').to_owned();
+        Some(Request { follows: flags & NON_BLOCK == 0 && server_id != 0, file, offset, gtids })
+    }
+
+    fn start(&self, dir: &Path, end: Position) -> io::Result<Position> {
+        let mut files = file_numbers(dir)?;
+        files.retain(|file| *file <= end.file);
+        let oldest = files.first().copied().unwrap_or(end.file);
+        let Some(gtids) = self.gtids.as_ref().filter(|_| self.file.is_empty()) else {
+            let name = if self.file.is_empty() { file_name(oldest) } else { self.file.clone() };
+            return Position::new(&name, self.offset).filter(|start| files.contains(&start.file)).ok_or_else(
+                || {
+                    io::Error::other(format!(
+                        "Could not find first log file name in binary log index file: the oldest is {}",
+                        file_name(oldest)
+                    ))
+                },
+            );
+        };
+        let mut purged = GtidSet::default();
+        for file in files.into_iter().rev() {
+            purged = FileReader::at_first_group(dir, file, end)?.1.gtids;
+            if gtids.includes(&purged) {
+                return Ok(Position::start_of(file));
+            }
+        }
+        Err(io::Error::other(format!(
+            "Cannot replicate because the source purged required binary logs: {purged}. Take a new snapshot"
+        )))
+    }
+}
+
+struct Dump {
+    dir: PathBuf,
+    request: Request,
+    reader: Option<FileReader>,
+    /// Whether the client has the present group.
+    skips: bool,
+    /// Whether the client expects a checksum in the next event.
+    has_checksum: bool,
+}
+
+fn add_event(out: &mut Packets, write: impl FnOnce(&mut Vec<u8>)) {
+    out.add(|packet| {
+        packet.push(0);
+        write(packet);
+    });
+}
+
+fn add_heartbeat(out: &mut Packets, server_id: u32, position: Position) {
+    let header =
+        Header { kind: kind::HEARTBEAT, server_id, end: position.offset as u32, ..Header::default() };
+    add_event(out, |packet| header.put(packet, file_name(position.file).as_bytes(), true));
+}
+
+impl Dump {
+    /// Tells the client which file follows.
+    fn open(&mut self, out: &mut Packets, start: Position, tail: &Tail) -> io::Result<FileReader> {
+        const ARTIFICIAL: u16 = 0x20;
+        let reader = FileReader::open(&self.dir, start, tail.end.position)?;
+        let header =
+            Header { kind: kind::ROTATE, server_id: tail.server_id, flags: ARTIFICIAL, ..Header::default() };
+        add_event(out, |packet| {
+            header.put(packet, &event::rotate(&file_name(start.file), start.offset), self.has_checksum)
+        });
+        if start != Position::start_of(start.file) {
+            let header = Header { kind: kind::FORMAT_DESCRIPTION, flags: 0, ..header };
+            add_event(out, |packet| header.put(packet, &event::format_description(), true));
+        }
+        (self.has_checksum, self.skips) = (true, false);
+        Ok(reader)
+    }
+
+    /// Adds the next events, and returns the position after them.
+    fn step(&mut self, out: &mut Packets, tail: &Tail) -> io::Result<Position> {
+        let is_ahead = |uuid: &_| {
+            self.request
+                .gtids
+                .as_ref()
+                .is_some_and(|gtids| gtids.next(*uuid).number > tail.end.gtids.next(*uuid).number)
+        };
+        // A client may be ahead in the present UUID, because another drainer is faster. An earlier UUID has ended.
+        if let Some(uuid) = tail.end.gtids.uuids().filter(|uuid| *uuid != tail.uuid).find(is_ahead) {
+            return Err(io::Error::other(format!(
+                "the client has more GTIDs of {uuid} than this drainer, which has left out changes"
+            )));
+        }
+        let mut reader = match self.reader.take() {
+            Some(reader) => reader,
+            None => self.open(out, self.request.start(&self.dir, tail.end.position)?, tail)?,
+        };
+        reader.set_limit(tail.end.position)?;
+        for _ in 0..MAX_STEP_EVENTS {
+            let position = reader.position();
+            if out.is_full() || position == tail.end.position {
+                break;
+            }
+            // Only a ROTATE at its end shows that a file has lost nothing.
+            let Some(event) = reader.next_event()? else {
+                let rotate_len = (event::HEADER_LEN
+                    + event::rotate(&file_name(position.file + 1), 0).len()
+                    + event::CHECKSUM_LEN) as u64;
+                let last = Position { offset: position.offset.saturating_sub(rotate_len), ..position };
+                if FileReader::open(&self.dir, last, tail.end.position)?
+                    .next_event()?
+                    .is_none_or(|last| last.header.kind != kind::ROTATE)
+                {
+                    return Err(reader.damage());
+                }
+                reader = self.open(out, Position::start_of(position.file + 1), tail)?;
+                continue;
+            };
+            let has_skipped = self.skips;
+            if matches!(event.header.kind, kind::GTID | kind::ROTATE) {
+                self.skips = event
+                    .gtid()
+                    .zip(self.request.gtids.as_ref())
+                    .is_some_and(|(gtid, gtids)| gtids.contains(gtid));
+            }
+            if !self.skips {
+                if has_skipped {
+                    add_heartbeat(out, tail.server_id, position);
+                }
+                add_event(out, |packet| packet.extend_from_slice(event.bytes));
+            }
+        }
+        Ok(self.reader.insert(reader).position())
+    }
+}
+
+/// What the client has said in user variables.
+pub(super) struct Wishes {
+    pub(super) has_checksum: bool,
+    pub(super) heartbeat: Option<Duration>,
+}
+
+/// Runs until the client leaves, or has all events that it wants.
+pub(super) async fn run(
+    wire: &mut Wire,
+    dir: &Path,
+    mut tails: watch::Receiver<Tail>,
+    request: Request,
+    wishes: Wishes,
+) -> Result<(), Refusal> {
+    let mut dump =
+        Dump { dir: dir.to_owned(), request, reader: None, skips: false, has_checksum: wishes.has_checksum };
+    let mut heartbeat_at = Instant::now() + wishes.heartbeat.unwrap_or_default();
+    loop {
+        let (tail, mut out) = (tails.borrow().clone(), std::mem::take(&mut wire.out));
+        let result;
+        let (end, server_id) = (tail.end.position, tail.server_id);
+        let step = tokio::task::spawn_blocking(move || (dump.step(&mut out, &tail), dump, out));
+        (result, dump, wire.out) = step.await.map_err(io::Error::other)?;
+        let position = result.map_err(|error| Refusal::Error(1236, error.to_string()))?;
+        if let Some(period) =
+            wishes.heartbeat.filter(|_| Instant::now() >= heartbeat_at && (position == end || dump.skips))
+        {
+            add_heartbeat(&mut wire.out, server_id, position);
+            heartbeat_at = Instant::now() + period;
+        }
+        wire.flush().await?;
+        if position == end && !dump.request.follows {
+            wire.out.eof();
+            return Ok(());
+        }
+        tokio::select! {
+            _ = tails.wait_for(|tail| tail.end.position > position) => {}
+            () = sleep_until(heartbeat_at), if wishes.heartbeat.is_some() => {}
+            // A client says nothing more, except goodbye.
+            _ = wire.stream.read_u8() => return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
+        }
+    }
+}

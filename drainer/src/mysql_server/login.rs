@@ -1,0 +1,117 @@
+//! Greets a client, and checks its password:
+//! <https://dev.mysql.com/doc/dev/mysql-server/latest/page_protocol_connection_phase.html>.
+//!
+//! The drainer knows the password. So `caching_sha2_password` always takes its short way, and no client sends it.
+
+use std::io;
+
+use binlog_cli::tls::{Connection, Handshake};
+use binlog_formats::mysql_binlog::event::SERVER_VERSION;
+use bytes::{Buf as _, BufMut as _};
+use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, SHA256, digest};
+use ring::rand::{SecureRandom as _, SystemRandom};
+
+use super::wire::{AUTOCOMMIT, UTF8MB4, Wire};
+use crate::mysql_binlog::BinlogSettings;
+
+const SHA2: &str = "caching_sha2_password";
+const NATIVE: &str = "mysql_native_password";
+const MAX_PACKET_BYTES: usize = 16 << 10;
+
+const WITH_DATABASE: u32 = 0x8;
+const PROTOCOL_41: u32 = 0x200;
+const TLS: u32 = 0x800;
+const PLUGINS: u32 = 0x8_0000;
+/// Long passwords, found rows, long flags, transactions, scrambles of 20 bytes, and several results.
+const BASICS: u32 = 0x2_a007;
+
+/// The client's answer to the greeting.
+#[derive(Debug)]
+pub(super) struct Response {
+    user: String,
+    proof: Vec<u8>,
+    database: String,
+    plugin: String,
+}
+
+impl Response {
+    pub(super) fn parse(mut packet: &[u8]) -> Option<Self> {
+        let take_text = |packet: &mut &[u8]| {
+            let text = packet.split(|byte| *byte == 0).next().unwrap_or_default();
+            *packet = packet.get(text.len() + 1..).unwrap_or_default();
+            String::from_utf8_lossy(text).into_owned()
+        };
+        let flags = packet.try_get_u32_le().ok().filter(|flags| flags & PROTOCOL_41 != 0)?;
+        packet = packet.get(28..)?;
+        let (user, len) = (take_text(&mut packet), packet.try_get_u8().ok()?);
+        let proof = packet.split_off(..usize::from(len))?.to_vec();
+        let database = if flags & WITH_DATABASE == 0 { String::new() } else { take_text(&mut packet) };
+        let plugin = if flags & PLUGINS == 0 { NATIVE.to_owned() } else { take_text(&mut packet) };
+        Some(Response { user, proof, database, plugin })
+    }
+}
+
+fn proof(plugin: &str, password: &str, salt: &[u8]) -> Vec<u8> {
+    let hash = |bytes: &[u8]| {
+        digest(if plugin == SHA2 { &SHA256 } else { &SHA1_FOR_LEGACY_USE_ONLY }, bytes).as_ref().to_vec()
+    };
+    let once = hash(password.as_bytes());
+    let twice = hash(&once);
+    let mask = hash(&if plugin == SHA2 { [&twice, salt] } else { [salt, &twice] }.concat());
+    once.iter().zip(mask).map(|(a, b)| a ^ b).collect()
+}
+
+/// Returns the connection, and the database that the client has chosen. The caller sends the last answer.
+pub(super) async fn login(
+    mut wire: Wire,
+    id: u32,
+    account: &BinlogSettings,
+    tls: &Handshake,
+) -> io::Result<(Wire, String)> {
+    let mut salt = [0; 20];
+    SystemRandom::new()
+        .fill(&mut salt)
+        .map_err(|_| io::Error::other("the system gives no random numbers"))?;
+    // Some clients take the salt for a text.
+    let salt = salt.map(|byte| b'0' + byte % 64);
+    let flags = BASICS | WITH_DATABASE | PROTOCOL_41 | PLUGINS | if account.tls.is_on() { TLS } else { 0 };
+    wire.out.add(|out| {
+        out.extend([&[10], SERVER_VERSION.as_bytes(), &[0], &id.to_le_bytes(), &salt[..8], &[0]].concat());
+        out.put_u16_le(flags as u16);
+        out.push(UTF8MB4);
+        out.put_u16_le(AUTOCOMMIT);
+        out.put_u16_le((flags >> 16) as u16);
+        out.extend([&[21], &[0; 10][..], &salt[8..], &[0], SHA2.as_bytes(), &[0]].concat());
+    });
+    let mut packet = wire.exchange(MAX_PACKET_BYTES).await?;
+    if account.tls.is_on() {
+        wire.stream = match wire.stream {
+            Connection::Plain(stream)
+                if packet.as_slice().try_get_u32_le().is_ok_and(|flags| flags & TLS != 0) =>
+            {
+                tls.accept(stream).await.map_err(io::Error::other)?
+            }
+            _ => return Err(wire.end_with(3159, "this drainer takes only connections with TLS").await),
+        };
+        packet = wire.exchange(MAX_PACKET_BYTES).await?;
+    }
+    let Some(mut response) = Response::parse(&packet) else {
+        return Err(wire.end_with(1043, "Bad handshake").await);
+    };
+    let plugin = if response.plugin == SHA2 { SHA2 } else { NATIVE };
+    if plugin == NATIVE && (response.plugin != NATIVE || response.proof.is_empty()) {
+        wire.out.add(|out| out.extend([&[0xfe], NATIVE.as_bytes(), &[0], &salt, &[0]].concat()));
+        response.proof = wire.exchange(MAX_PACKET_BYTES).await?;
+    }
+    // Hashes take the same time to compare, however much of a guess is right.
+    let [given, wanted] =
+        [response.proof, proof(plugin, &account.password, &salt)].map(|proof| digest(&SHA256, &proof));
+    if given.as_ref() != wanted.as_ref() || response.user != account.user {
+        return Err(wire.end_with(1045, "Access denied: use the user and the password of [syncer.to]").await);
+    }
+    if plugin == SHA2 {
+        const SHORT_WAY_HAS_WORKED: [u8; 2] = [1, 3];
+        wire.out.add(|out| out.extend(SHORT_WAY_HAS_WORKED));
+    }
+    Ok((wire, response.database))
+}

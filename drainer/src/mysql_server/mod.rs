@@ -1,0 +1,145 @@
+//! Serves MySQL's binlog, and first snapshots, over MySQL's protocol.
+
+mod catalog;
+mod dump;
+mod locate;
+mod login;
+mod relation;
+mod server;
+mod session;
+mod snapshot;
+mod statement;
+mod variables;
+mod wire;
+
+use std::collections::VecDeque;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use binlog_cli::tls::{Connection, Handshake};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{Semaphore, oneshot};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+pub(crate) use self::locate::locate;
+use self::server::Server;
+use self::session::Session;
+use self::wire::{Packets, Wire};
+use crate::context::Context;
+use crate::destination::Output;
+use crate::error::{Error, refuse};
+use crate::source::Source;
+use crate::source::failure::Failure;
+
+const MAX_SESSIONS: usize = 100;
+/// With more connections that have not logged in, the oldest ends. So silent ones keep nobody out.
+const MAX_LOGINS: usize = 200;
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Checks the TLS files and the source.
+pub(crate) async fn open(context: &Arc<Context>) -> Result<Arc<Server>, Error> {
+    let (Output::Files(files), Some(settings)) =
+        (&context.settings.destination, context.settings.binlog.clone())
+    else {
+        return refuse("-mysql-addr needs -dest-db-type mysql-binlog");
+    };
+    let (source, tls) = (Source::of(context), Handshake::new(&settings.tls)?);
+    if let Some(source) = &source {
+        match source.reader().await {
+            Err(Failure::Passing(why)) => {
+                tracing::warn!(why, "-source does not answer; only snapshots need it")
+            }
+            reader => reader?.close().await,
+        }
+    }
+    Ok(Arc::new(Server {
+        context: Arc::clone(context),
+        settings,
+        dir: files.dir.clone(),
+        tls,
+        source,
+        holds: Default::default(),
+    }))
+}
+
+/// Never ends. Dropping it ends all sessions.
+pub(crate) async fn run(server: Arc<Server>, listener: TcpListener) {
+    let (mut tasks, mut logins, mut id) = (JoinSet::new(), VecDeque::<oneshot::Sender<()>>::new(), 0_u32);
+    let sessions = Arc::new(Semaphore::new(MAX_SESSIONS));
+    tasks.spawn(Arc::clone(&server).release_holds());
+    loop {
+        let Ok((stream, client)) =
+            listener.accept().await.inspect_err(|error| tracing::warn!(%error, "cannot accept a client"))
+        else {
+            sleep(Duration::from_secs(1)).await;
+            continue;
+        };
+        while tasks.try_join_next().is_some() {}
+        let (place, lost_place) = oneshot::channel();
+        logins.retain(|login| !login.is_closed());
+        logins.push_front(place);
+        logins.truncate(MAX_LOGINS);
+        id = id.wrapping_add(1);
+        let (server, sessions) = (Arc::clone(&server), Arc::clone(&sessions));
+        tasks.spawn(async move {
+            if let Err(error) = serve(&server, &sessions, stream, id, lost_place).await {
+                tracing::debug!(%client, %error, "the connection of a client has ended");
+            }
+        });
+    }
+}
+
+async fn serve(
+    server: &Server,
+    sessions: &Semaphore,
+    stream: TcpStream,
+    id: u32,
+    lost_place: oneshot::Receiver<()>,
+) -> io::Result<()> {
+    stream.set_nodelay(true)?;
+    let (client, wire) =
+        (stream.peer_addr()?, Wire { stream: Connection::Plain(stream), out: Packets::default() });
+    let (mut wire, database) = tokio::select! {
+        result = timeout(LOGIN_TIMEOUT, login::login(wire, id, &server.settings, &server.tls)) => result??,
+        _ = lost_place => return Err(io::Error::other("too many clients are logging in")),
+    };
+    let Ok(_session) = sessions.try_acquire() else {
+        return Err(wire.end_with(1040, "Too many connections").await);
+    };
+    tracing::info!(%client, id, "a client has logged in");
+    Box::pin(Session::new(server, id, &database).run(&mut wire)).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn packet(data: &[u8]) {
+        let _ = (login::Response::parse(data), dump::Request::parse(data));
+        let text = String::from_utf8_lossy(data);
+        let _ =
+            statement::split(&text).map(|words| variables::Variables::new().set(statement::Words(&words)));
+        if let Some(sql) = statement::tests::passed_on(&text) {
+            let words = statement::split(&sql).unwrap();
+            assert_eq!(
+                words.iter().filter(|word| word.is_word("select") || word.is_word("from")).count(),
+                2,
+                "{sql}"
+            );
+        }
+    }
+
+    #[test]
+    fn no_packet_makes_the_server_panic_or_hides_a_second_query() {
+        let one = 1_u64.to_le_bytes();
+        let seeds = [
+            [&[8, 2, 8, 0][..], &[0; 28], b"repl\0\x02abshop\0caching_sha2_password\0"].concat(),
+            [&[dump::BY_GTID][..], &[0; 22], &one, &[7; 16], &one, &one, &one].concat(),
+            b"SELECT /*!40001 a, */ `b``` FROM d.t WHERE c IN ('x\\' FROM', \"e\", 1e-3) -- select\n/* from */".to_vec(),
+            b"@a = @@global.binlog_checksum, time_zone = 'UTC', NAMES utf8".to_vec(),
+        ];
+        crate::fuzz::drive::drive(&[("mysql_packet", packet)], &seeds);
+    }
+}

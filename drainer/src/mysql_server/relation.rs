@@ -1,0 +1,135 @@
+//! A small table that the drainer makes itself. SQLite evaluates the queries on it, in memory.
+
+use binlog_catalog::sql::backtick;
+use binlog_database::literal::sqlite_text;
+use regex::RegexBuilder;
+use sqlx::{
+    AssertSqlSafe, Column as _, Connection as _, Executor as _, Row as _, SqlSafeStr as _, SqliteConnection,
+    Statement as _,
+};
+
+use super::statement::Words;
+use super::wire::{Packets, Refusal};
+
+/// A query makes each row longer by at most about its own length.
+const MAX_QUERY_BYTES: usize = 8 << 10;
+
+#[derive(Debug, Default)]
+pub(super) struct Relation {
+    columns: Vec<String>,
+    rows: Vec<Vec<Option<String>>>,
+}
+
+impl Relation {
+    /// `columns` has commas between the names. What a row lacks at its end is NULL.
+    pub(super) fn new<R: IntoIterator<Item: ToString>>(
+        columns: &str,
+        rows: impl IntoIterator<Item = R>,
+    ) -> Self {
+        Self::with_nulls(
+            columns,
+            rows.into_iter()
+                .map(|row| row.into_iter().map(|value| Some(value.to_string())).collect())
+                .collect(),
+        )
+    }
+
+    pub(super) fn with_nulls(columns: &str, mut rows: Vec<Vec<Option<String>>>) -> Self {
+        let columns: Vec<String> = columns.split(',').map(str::to_owned).collect();
+        rows.iter_mut().for_each(|row| row.resize(columns.len(), None));
+        Relation { columns, rows }
+    }
+
+    pub(super) fn empty(columns: &str) -> Self {
+        Self::with_nulls(columns, Vec::new())
+    }
+
+    pub(super) fn send(&self, out: &mut Packets) {
+        let column = |(index, name): (usize, &String)| {
+            let is_number =
+                |text: &String| text.parse::<i64>().is_ok_and(|number| number.to_string() == *text);
+            let has_numbers =
+                name != "Value" && self.rows.iter().all(|row| row[index].as_ref().is_some_and(is_number));
+            (name.clone(), if has_numbers && !self.rows.is_empty() { "BIGINT" } else { "VARCHAR" }.to_owned())
+        };
+        out.columns(&Vec::from_iter(self.columns.iter().enumerate().map(column)));
+        for row in &self.rows {
+            out.row(row.iter().map(|value| value.as_ref().map(String::as_bytes)));
+        }
+        out.eof();
+    }
+
+    /// Keeps the rows whose first value is LIKE the pattern.
+    pub(super) fn like(mut self, pattern: &str) -> Result<Self, Refusal> {
+        let (mut regex, mut characters) = (String::new(), pattern.chars());
+        while let Some(character) = characters.next() {
+            regex.push_str(&match character {
+                '%' => ".*".to_owned(),
+                '_' => ".".to_owned(),
+                '\\' => regex::escape(&characters.next().unwrap_or('\\').to_string()),
+                other => regex::escape(&other.to_string()),
+            });
+        }
+        let regex = RegexBuilder::new(&format!("(?is)^{regex}$"))
+            .size_limit(1 << 20)
+            .build()
+            .map_err(|_| Refusal::unsupported("such a long pattern"))?;
+        self.rows.retain(|row| row[0].as_ref().is_some_and(|first| regex.is_match(first)));
+        Ok(self)
+    }
+
+    /// Runs `SELECT list FROM self clauses`. An empty list selects all columns.
+    pub(super) async fn select(
+        self,
+        list: Words<'_>,
+        clauses: Words<'_>,
+        value_of: impl Fn(&str) -> Result<Option<String>, Refusal>,
+    ) -> Result<Self, Refusal> {
+        let words = || list.0.iter().chain(clauses.0);
+        let grows_rows = self.rows.len() > 1 && words().any(|word| word.is_symbol('@'));
+        if grows_rows
+            || words().any(|word| word.is_word("hex"))
+            || words().map(|word| word.text.len()).sum::<usize>() > MAX_QUERY_BYTES
+        {
+            return Err(Refusal::unsupported(
+                "variables, HEX or such a long text in a query of its own tables",
+            ));
+        }
+        let literal = |value: Option<&str>| value.map_or("NULL".to_owned(), sqlite_text);
+        // A variable becomes a column, so that the result has its name.
+        let mut variables = String::from("0");
+        let mut column = |name: &str, text: &str| {
+            variables.push_str(&format!(", {} AS {}", literal(value_of(name)?.as_deref()), backtick(text)));
+            Ok(backtick(text))
+        };
+        let (list, clauses) =
+            (list.rewrite(sqlite_text, &mut column)?, clauses.rewrite(sqlite_text, &mut column)?);
+        let query = format!(
+            "SELECT {} FROM t, (SELECT {variables}){clauses}",
+            if matches!(list.trim(), "" | "*") { "t.*" } else { &list }
+        );
+        let run = async {
+            let mut database = SqliteConnection::connect("sqlite::memory:").await?;
+            let affinity =
+                |name: &str| if name.ends_with("_POSITION") { "INTEGER" } else { "TEXT COLLATE NOCASE" };
+            let columns = Vec::from_iter(
+                self.columns.iter().map(|name| format!("{} {}", backtick(name), affinity(name))),
+            );
+            let mut script = format!("CREATE TABLE t ({});", columns.join(","));
+            for rows in self.rows.chunks(500) {
+                let values = rows
+                    .iter()
+                    .map(|row| Vec::from_iter(row.iter().map(|value| literal(value.as_deref()))).join(","));
+                script.push_str(&format!("INSERT INTO t VALUES ({});", Vec::from_iter(values).join("),(")));
+            }
+            sqlx::raw_sql(AssertSqlSafe(script)).execute(&mut database).await?;
+            let prepared = database.prepare(AssertSqlSafe(query).into_sql_str()).await?;
+            let columns = prepared.columns().iter().map(|column| column.name().to_owned()).collect();
+            let rows = prepared.query().fetch_all(&mut database).await?;
+            let rows =
+                rows.iter().map(|row| (0..row.len()).map(|index| row.try_get_unchecked(index)).collect());
+            Ok(Relation { columns, rows: rows.collect::<sqlx::Result<_>>()? })
+        };
+        run.await.map_err(|error: sqlx::Error| Refusal::Error(1064, error.to_string()))
+    }
+}

@@ -1,0 +1,267 @@
+//! Answers the commands of one client.
+//!
+//! A session gets its moment with its first lock, transaction, read or question for the position. Within a lock or a
+//! transaction, the moment stays. Outside, reads are at the position that the session was told last.
+
+use std::io;
+use std::time::Duration;
+
+use binlog_formats::mysql_binlog::{FileReader, Point, file_name, file_numbers};
+use tokio::time::timeout;
+
+use super::dump;
+use super::relation::Relation;
+use super::server::Server;
+use super::snapshot::{Snapshot, Tables};
+use super::statement::{Select, Words, split};
+use super::variables::Variables;
+use super::wire::{AUTOCOMMIT, Refusal, Wire};
+
+const MAX_PACKET_BYTES: usize = 1 << 20;
+/// An idle session may hold TiKV's GC.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(3600);
+const MIN_HEARTBEAT: Duration = Duration::from_millis(10);
+
+const QUIT: u8 = 0x01;
+const INIT_DB: u8 = 0x02;
+const QUERY: u8 = 0x03;
+const PING: u8 = 0x0e;
+const REGISTER_REPLICA: u8 = 0x15;
+
+pub(super) struct Session<'a> {
+    server: &'a Server,
+    variables: Variables,
+    snapshot: Option<Snapshot>,
+    is_locked: bool,
+    is_in_transaction: bool,
+}
+
+impl<'a> Session<'a> {
+    pub(super) fn new(server: &'a Server, id: u32, database: &str) -> Self {
+        let mut variables = Variables::new();
+        variables.put("connection_id()", id);
+        for name in ["user()", "current_user()"] {
+            variables.put(name, format!("{}@%", server.settings.user));
+        }
+        if !database.is_empty() {
+            variables.put("database()", database);
+        }
+        Session { server, variables, snapshot: None, is_locked: false, is_in_transaction: false }
+    }
+
+    pub(super) async fn run(mut self, wire: &mut Wire) -> io::Result<()> {
+        self.ok(wire);
+        loop {
+            let packet = timeout(IDLE_TIMEOUT, wire.exchange(MAX_PACKET_BYTES)).await??;
+            let text = String::from_utf8_lossy(packet.get(1..).unwrap_or_default());
+            let result = match packet.first().copied().unwrap_or(QUIT) {
+                QUIT => return Ok(()),
+                QUERY => self.query(wire, &text).await,
+                INIT_DB => self.query(wire, &format!("USE {}", binlog_catalog::sql::backtick(&text))).await,
+                PING | REGISTER_REPLICA => self.query(wire, "").await,
+                dump::BY_POSITION | dump::BY_GTID => self.dump(wire, &packet).await,
+                _ => Err(Refusal::Error(1047, "Unknown command".to_owned())),
+            };
+            self.snapshot.iter_mut().for_each(|snapshot| snapshot.release_if_unused(IDLE_TIMEOUT));
+            match result {
+                Ok(()) => {}
+                Err(Refusal::Broken(error)) => return Err(error),
+                Err(Refusal::Error(code, message)) => {
+                    tracing::debug!(
+                        code,
+                        message,
+                        statement = binlog_database::shorten_sql(&text),
+                        "refused a command of a client"
+                    );
+                    wire.out.error(code, &message);
+                }
+            }
+        }
+    }
+
+    fn autocommits(&self) -> bool {
+        self.variables.text("autocommit") == "ON"
+    }
+
+    fn ok(&self, wire: &mut Wire) {
+        wire.out.status = AUTOCOMMIT * u16::from(self.autocommits()) + u16::from(self.is_in_transaction);
+        wire.out.ok();
+    }
+
+    async fn dump(&mut self, wire: &mut Wire, packet: &[u8]) -> Result<(), Refusal> {
+        let refuse = |why: &str| Refusal::Error(1236, why.to_owned());
+        let request = dump::Request::parse(packet)
+            .ok_or_else(|| refuse("the request is malformed, or has tagged GTIDs"))?;
+        let wish = |name: &str| {
+            ["source", "master"].iter().find_map(|word| self.variables.0.get(&format!("@{word}_{name}")))
+        };
+        let checksum = wish("binlog_checksum")
+            .ok_or_else(|| refuse("events have checksums: set @source_binlog_checksum"))?;
+        let nanos = wish("heartbeat_period").and_then(|text| text.parse().ok()).filter(|nanos| *nanos > 0);
+        let heartbeat = nanos.map(|nanos| Duration::from_nanos(nanos).max(MIN_HEARTBEAT));
+        let wishes = dump::Wishes { has_checksum: checksum.eq_ignore_ascii_case("CRC32"), heartbeat };
+        self.snapshot = None;
+        dump::run(wire, &self.server.dir, self.server.context.binlog_tail.subscribe(), request, wishes).await
+    }
+
+    /// Returns the session's moment. `is_new`: take a later one, unless a lock or a transaction keeps it.
+    async fn snapshot(&mut self, is_new: bool, for_reading: bool) -> Result<&mut Snapshot, Refusal> {
+        let stays = !is_new || self.is_locked || self.is_in_transaction;
+        let snapshot = match self.snapshot.take().filter(|_| stays) {
+            Some(snapshot) => snapshot,
+            None if for_reading => Box::pin(Snapshot::for_reading(self.server)).await?,
+            None => Box::pin(Snapshot::of_files(self.server)).await?,
+        };
+        self.is_in_transaction |= !self.autocommits();
+        Ok(self.snapshot.insert(snapshot))
+    }
+
+    async fn tables(&mut self) -> Result<&mut Tables, Refusal> {
+        let server = self.server;
+        Ok(Box::pin(self.snapshot(false, true).await?.tables(server)).await?)
+    }
+
+    async fn position(&mut self) -> Result<Point, Refusal> {
+        let snapshot = self.snapshot(true, false).await?;
+        snapshot.is_reported = true;
+        Ok(snapshot.point.clone())
+    }
+
+    async fn query(&mut self, wire: &mut Wire, sql: &str) -> Result<(), Refusal> {
+        let words = split(sql)?;
+        let mut words = Words(&words);
+        if words.take("select") {
+            return self.select(wire, words).await;
+        } else if words.take("show") {
+            return self.show(words).await.map(|answer| answer.send(&mut wire.out));
+        } else if words.take("set") {
+            let was_manual = !self.autocommits();
+            self.variables.set(words)?;
+            self.is_in_transaction &= !(was_manual && self.autocommits());
+        } else if words.take("use") {
+            self.variables.put("database()", words.value().unwrap_or_default().chars().take(64).collect::<String>());
+        } else if words.take("begin|start transaction") && !words.0.iter().any(|word| word.is_word("timestamp")) {
+            self.is_in_transaction = false;
+            self.snapshot(true, true).await?;
+            self.is_in_transaction = true;
+        } else if words.take("lock tables|lock table") || words.0.last().is_some_and(|word| word.is_word("lock")) && words.take("flush") {
+            self.snapshot(true, true).await?;
+            self.is_locked = true;
+        } else if words.take("unlock") {
+            self.is_locked = false;
+        } else if words.0.is_empty() || words.take("savepoint|release savepoint|rollback to|flush tables|flush local tables|flush no_write_to_binlog tables") {
+            // These change nothing in a session that only reads.
+        } else if words.take("commit|rollback") {
+            self.is_in_transaction = false;
+            // Debezium commits between its question for the position and its reads.
+self.snapshot.take_if(|snapshot| !self.is_locked && !snapshot.is_reported);
+        } else {
+            return Err(Refusal::Error(1290, "the drainer is read-only, so it cannot execute this statement".to_owned()));
+        }
+        self.ok(wire);
+        Ok(())
+    }
+
+    /// Brings the variables up to date that a statement may ask for.
+    async fn refresh(&mut self, words: Words<'_>) -> Result<(), Refusal> {
+        let (context, mentions) =
+            (&self.server.context, |name| words.0.iter().any(|word| word.text.to_lowercase().contains(name)));
+        let tail = context.binlog_tail.borrow().clone();
+        self.variables.put("server_uuid", tail.uuid);
+        self.variables.put("server_id", tail.server_id);
+        self.variables.put("unix_timestamp()", context.clock.unix_millis() / 1000);
+        if mentions("gtid_executed") {
+            let gtids = self.position().await?.gtids;
+            self.variables.put("gtid_executed", gtids);
+        }
+        if mentions("gtid_purged") {
+            let oldest = file_numbers(&self.server.dir)?.first().copied().unwrap_or_default();
+            self.variables.put(
+                "gtid_purged",
+                FileReader::at_first_group(&self.server.dir, oldest, tail.end.position)?.1.gtids,
+            );
+        }
+        Ok(())
+    }
+
+    async fn select(&mut self, wire: &mut Wire, words: Words<'_>) -> Result<(), Refusal> {
+        const WITHOUT_ROWS: [&str; 7] =
+            ["files", "column_statistics", "triggers", "routines", "events", "views", "libraries"];
+        let select = Select::parse(words, self.variables.text("database()"))?;
+        let relation = match select.table.as_ref().map(|name| (name, name.key())) {
+            None => Relation::new("dual", [[0]]),
+            Some((name, key)) if key.database != "information_schema" => {
+                let time_zone = self.variables.text("time_zone").to_owned();
+                return Box::pin(self.tables().await?.select(wire, name, &select, &time_zone)).await;
+            }
+            Some((_, key)) if WITHOUT_ROWS.contains(&key.table.as_str()) => {
+                Relation::empty("NAME").send(&mut wire.out);
+                return Ok(());
+            }
+            Some((_, key)) => self.tables().await?.catalog.information(&key.table)?,
+        };
+        self.refresh(words).await?;
+        relation
+            .select(select.list, select.clauses, |name| self.variables.value(name))
+            .await
+            .map(|answer| answer.send(&mut wire.out))
+    }
+
+    async fn show(&mut self, mut words: Words<'_>) -> Result<Relation, Refusal> {
+        words.take("global|session");
+        let relation = if words.take("master status|binary log status") {
+            let Point { position, gtids, .. } = self.position().await?;
+            let row = [
+                file_name(position.file),
+                position.offset.to_string(),
+                String::new(),
+                String::new(),
+                gtids.to_string(),
+            ];
+            Relation::new("File,Position,Binlog_Do_DB,Binlog_Ignore_DB,Executed_Gtid_Set", [row])
+        } else if words.take("binary logs|master logs") {
+            self.files()?
+        } else if words.take("variables") {
+            self.refresh(words).await?;
+            Relation::new(
+                "Variable_name,Value",
+                self.variables
+                    .0
+                    .iter()
+                    .filter(|(name, _)| !name.contains(['@', '(']))
+                    .map(|(name, value)| [name, value]),
+            )
+        } else if words.take("grants") {
+            let user = binlog_catalog::sql::backtick(&self.server.settings.user);
+            let grant = format!(
+                "GRANT SELECT, RELOAD, SHOW DATABASES, LOCK TABLES, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO {user}@`%`"
+            );
+            return Ok(Relation::new("Grants", [[grant]]));
+        } else if words
+            .take("status|warnings|triggers|events|function status|procedure status|slave|replica|replicas")
+        {
+            return Ok(Relation::empty("Name,Value"));
+        } else {
+            let database = self.variables.text("database()").to_owned();
+            self.tables().await?.catalog.show(&mut words, &database)?
+        };
+        match words.0.first() {
+            None => Ok(relation),
+            Some(_) if words.take("like") => relation.like(&words.value().unwrap_or_default()),
+            Some(word) if word.is_word("where") => {
+                relation.select(Words(&[]), words, |name| self.variables.value(name)).await
+            }
+            Some(_) => Err(Refusal::unsupported("this SHOW")),
+        }
+    }
+
+    fn files(&self) -> io::Result<Relation> {
+        let (dir, end) = (&self.server.dir, self.server.context.binlog_tail.borrow().end.position);
+        let row = |file: u64| {
+            let size =
+                if file == end.file { end.offset } else { dir.join(file_name(file)).metadata().ok()?.len() };
+            (file <= end.file).then(|| [file_name(file), size.to_string(), "No".to_owned()])
+        };
+        Ok(Relation::new("Log_name,File_size,Encrypted", file_numbers(dir)?.into_iter().filter_map(row)))
+    }
+}

@@ -1,0 +1,106 @@
+//! The variables of a session. The names of user variables begin with `@`, and those of functions end with `()`.
+
+use std::collections::BTreeMap;
+
+use binlog_formats::mysql_binlog::event::SERVER_VERSION;
+
+use super::statement::Words;
+use super::wire::Refusal;
+
+/// What clients ask of a MySQL before they read its binlog. No session can change these.
+const FIXED: &str = "log_bin=ON log_replica_updates=ON log_slave_updates=ON binlog_format=ROW binlog_row_image=FULL \
+    binlog_row_metadata=FULL binlog_row_value_options= binlog_checksum=CRC32 binlog_transaction_compression=OFF gtid_mode=ON \
+    enforce_gtid_consistency=ON read_only=ON lower_case_table_names=0 system_time_zone=UTC performance_schema=OFF \
+    character_set_server=utf8mb4 character_set_database=utf8mb4 character_set_client=utf8mb4 character_set_connection=utf8mb4 \
+    character_set_results=utf8mb4 collation_server=utf8mb4_bin collation_database=utf8mb4_bin collation_connection=utf8mb4_bin \
+    auto_increment_increment=1 init_connect= license=Apache-2.0 max_allowed_packet=1073741824 interactive_timeout=3600 \
+    wait_timeout=3600 net_write_timeout=600 transaction_isolation=REPEATABLE-READ transaction_read_only=OFF sql_mode= \
+    version_comment=drainer";
+const MAX_VARIABLES: usize = 200;
+const MAX_BYTES: usize = 1024;
+
+#[derive(Clone, Debug)]
+pub(super) struct Variables(pub(super) BTreeMap<String, String>);
+
+impl Variables {
+    pub(super) fn new() -> Self {
+        let others = [
+            ("version", SERVER_VERSION),
+            ("version()", SERVER_VERSION),
+            ("autocommit", "ON"),
+            ("time_zone", "+00:00"),
+        ];
+        let all = FIXED.split(' ').filter_map(|pair| pair.split_once('=')).chain(others);
+        Variables(all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
+    }
+
+    pub(super) fn put(&mut self, name: &str, value: impl ToString) {
+        self.0.insert(name.to_owned(), value.to_string());
+    }
+
+    pub(super) fn text(&self, name: &str) -> &str {
+        self.0.get(name).map_or("", String::as_str)
+    }
+
+    /// The value in an expression. `None` is NULL.
+    pub(super) fn value(&self, name: &str) -> Result<Option<String>, Refusal> {
+        match self.0.get(name).map(String::as_str) {
+            Some(switch @ ("ON" | "OFF")) if !name.contains("gtid") => {
+                Ok(Some(u8::from(switch == "ON").to_string()))
+            }
+            None if !name.starts_with('@') && name != "database()" => {
+                Err(Refusal::Error(1193, format!("Unknown system variable '{name}'")))
+            }
+            value => Ok(value.map(str::to_owned)),
+        }
+    }
+
+    /// Runs what follows SET. It ignores the settings that change no answer, such as timeouts.
+    pub(super) fn set(&mut self, mut words: Words<'_>) -> Result<(), Refusal> {
+        if words.take("transaction|session transaction") {
+            return if words.0.iter().any(|word| word.is_word("timestamp")) {
+                Err(Refusal::unsupported("another snapshot"))
+            } else {
+                Ok(())
+            };
+        }
+        for mut words in words.0.split(|word| word.is_symbol(',')).map(Words) {
+            if words
+                .take("global|persist|persist_only|password|config|@ @ global|@ @ persist|@ @ persist_only")
+            {
+                return Err(Refusal::unsupported("changes of the server"));
+            }
+            words.take("session|local|character");
+            let name = words.variable().or_else(|| words.value()).unwrap_or_default().to_lowercase();
+            words.take("=|: =");
+            let value = match words.variable() {
+                Some(other) => self.value(&other)?,
+                None => words.value(),
+            };
+            self.assign(&name, &value.unwrap_or_default())?;
+        }
+        Ok(())
+    }
+
+    fn assign(&mut self, name: &str, value: &str) -> Result<(), Refusal> {
+        let is_any = |values: &[&str]| values.iter().any(|known| known.eq_ignore_ascii_case(value));
+        match name {
+            _ if name.len() + value.len() > MAX_BYTES || self.0.len() > MAX_VARIABLES => {
+                return Err(Refusal::unsupported("so many or such long variables"));
+            }
+            _ if name.starts_with("tidb_") || name == "tx_read_ts" => {
+                return Err(Refusal::unsupported("the variables of TiDB"));
+            }
+            "names" | "set" | "charset" | "character_set_results"
+                if !is_any(&["utf8", "utf8mb3", "utf8mb4", "binary", "null", "default"]) =>
+            {
+                return Err(Refusal::unsupported("other character sets than utf8mb4"));
+            }
+            "autocommit" => self.put(name, if is_any(&["0", "off", "false"]) { "OFF" } else { "ON" }),
+            "time_zone" => self.put(name, if is_any(&["system", "default"]) { "+00:00" } else { value }),
+            _ if name.starts_with('@') => self.put(name, value),
+            _ => {}
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,203 @@
+//! The packets of MySQL's protocol: <https://dev.mysql.com/doc/dev/mysql-server/latest/page_protocol_basic_packets.html>.
+
+use std::io;
+use std::time::Duration;
+
+use binlog_catalog::tp;
+use binlog_cli::tls::Connection;
+use binlog_formats::mysql_binlog::event::{put_counted, put_length};
+use bytes::BufMut as _;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::time::timeout;
+
+use crate::source::failure::Failure;
+
+/// A longer payload continues in the next packet.
+const MAX_PAYLOAD: usize = 0xff_ffff;
+pub(super) const BUFFER_BYTES: usize = 256 << 10;
+/// A client that does not take one buffer in this time is gone.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(600);
+pub(super) const UTF8MB4: u8 = 45;
+pub(super) const AUTOCOMMIT: u16 = 2;
+
+/// Why a command has failed.
+#[derive(Debug)]
+pub(super) enum Refusal {
+    /// MySQL's error code, and the message for the client.
+    Error(u16, String),
+    /// The connection cannot go on.
+    Broken(io::Error),
+}
+
+impl Refusal {
+    pub(super) fn unsupported(what: &str) -> Self {
+        Refusal::Error(
+            1235,
+            format!("the drainer serves MySQL's binlog and reads of single tables, but not {what}"),
+        )
+    }
+}
+
+impl From<io::Error> for Refusal {
+    fn from(error: io::Error) -> Self {
+        Refusal::Broken(error)
+    }
+}
+
+impl From<Failure> for Refusal {
+    fn from(failure: Failure) -> Self {
+        Refusal::Error(1105, failure.to_string())
+    }
+}
+
+/// The packets that wait to be sent.
+#[derive(Debug, Default)]
+pub(super) struct Packets {
+    bytes: Vec<u8>,
+    sequence: u8,
+    /// The session's flags, for the ends of answers.
+    pub(super) status: u16,
+}
+
+impl Packets {
+    pub(super) fn is_full(&self) -> bool {
+        self.bytes.len() >= BUFFER_BYTES
+    }
+
+    fn header(&mut self, len: usize) -> [u8; 4] {
+        let ([a, b, c, ..], sequence) = (len.to_le_bytes(), self.sequence);
+        self.sequence = sequence.wrapping_add(1);
+        [a, b, c, sequence]
+    }
+
+    pub(super) fn add(&mut self, write: impl FnOnce(&mut Vec<u8>)) {
+        let start = self.bytes.len();
+        self.bytes.extend([0; 4]);
+        write(&mut self.bytes);
+        let len = (self.bytes.len() - start - 4).min(MAX_PAYLOAD);
+        let header = self.header(len);
+        self.bytes[start..][..4].copy_from_slice(&header);
+        if len == MAX_PAYLOAD {
+            let rest = self.bytes.split_off(start + 4 + len);
+            for part in
+                (0..=rest.len()).step_by(MAX_PAYLOAD).map(|at| &rest[at..rest.len().min(at + MAX_PAYLOAD)])
+            {
+                let header = self.header(part.len());
+                self.bytes.extend(header);
+                self.bytes.extend_from_slice(part);
+            }
+        }
+    }
+
+    pub(super) fn ok(&mut self) {
+        let [low, high] = self.status.to_le_bytes();
+        self.add(|out| out.extend([0, 0, 0, low, high, 0, 0]));
+    }
+
+    pub(super) fn eof(&mut self) {
+        let [low, high] = self.status.to_le_bytes();
+        self.add(|out| out.extend([0xfe, 0, 0, low, high]));
+    }
+
+    pub(super) fn error(&mut self, code: u16, message: &str) {
+        let state: &[u8] = if code == 1045 { b"#28000" } else { b"#HY000" };
+        self.add(|out| out.extend([&[0xff], &code.to_le_bytes()[..], state, message.as_bytes()].concat()));
+    }
+
+    /// Begins a result. Each column has its name, and the name of its type.
+    pub(super) fn columns(&mut self, columns: &[(String, String)]) {
+        const BINARY: u8 = 63;
+        const BINARY_FLAG: u16 = 128;
+        const UNSIGNED_FLAG: u16 = 32;
+        self.add(|out| put_length(out, columns.len()));
+        for (name, ty) in columns {
+            let base = ty.trim_end_matches(" UNSIGNED").to_ascii_lowercase();
+            let is_text = base.ends_with("char")
+                || base.ends_with("text")
+                || ["enum", "set", "json"].contains(&base.as_str());
+            let code = match binlog_database::describe::type_code(&base) {
+                _ if base == "boolean" => tp::TINY,
+                tp::VARCHAR | tp::ENUM | tp::SET => tp::VAR_STRING,
+                code => code,
+            };
+            self.add(|out| {
+                ["def", "", "", "", name, name].iter().for_each(|text| put_counted(out, text.as_bytes()));
+                out.extend([12, if is_text { UTF8MB4 } else { BINARY }, 0]);
+                out.put_u32_le(u16::MAX.into());
+                out.push(code);
+                out.put_u16_le(
+                    BINARY_FLAG * u16::from(!is_text) + UNSIGNED_FLAG * u16::from(base.len() < ty.len()),
+                );
+                out.extend([
+                    if matches!(code, tp::DATETIME | tp::TIMESTAMP | tp::DURATION) { 6 } else { 0 },
+                    0,
+                    0,
+                ]);
+            });
+        }
+        self.eof();
+    }
+
+    pub(super) fn row<'a>(&mut self, values: impl Iterator<Item = Option<&'a [u8]>>) {
+        self.add(|out| {
+            values.for_each(|value| match value {
+                Some(bytes) => put_counted(out, bytes),
+                None => out.push(0xfb),
+            })
+        });
+    }
+}
+
+pub(super) struct Wire {
+    pub(super) stream: Connection,
+    pub(super) out: Packets,
+}
+
+impl Wire {
+    /// Sends what waits, and reads the client's next packet.
+    pub(super) async fn exchange(&mut self, max_bytes: usize) -> io::Result<Vec<u8>> {
+        self.flush().await?;
+        let header = self.stream.read_u32_le().await?;
+        self.out.sequence = ((header >> 24) as u8).wrapping_add(1);
+        let len = header as usize & MAX_PAYLOAD;
+        if len > max_bytes {
+            return Err(self
+                .end_with(1153, &format!("a packet has {len} bytes, and the limit is {max_bytes}"))
+                .await);
+        }
+        let mut payload = vec![0; len];
+        self.stream.read_exact(&mut payload).await?;
+        Ok(payload)
+    }
+
+    /// Tells the client why its connection ends, and returns that as an error.
+    pub(super) async fn end_with(&mut self, code: u16, message: &str) -> io::Error {
+        self.out.error(code, message);
+        self.flush().await.err().unwrap_or_else(|| io::Error::other(message))
+    }
+
+    pub(super) async fn flush(&mut self) -> io::Result<()> {
+        for part in self.out.bytes.chunks(2 * BUFFER_BYTES) {
+            timeout(WRITE_TIMEOUT, self.stream.write_all(part)).await??;
+        }
+        self.out.bytes.clear();
+        self.out.bytes.shrink_to(2 * BUFFER_BYTES);
+        timeout(WRITE_TIMEOUT, self.stream.flush()).await?
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_payload_ends_with_a_shorter_packet() {
+        for rest in [0, 3] {
+            let mut packets = Packets::default();
+            packets.add(|out| out.resize(4 + 2 * MAX_PAYLOAD + rest, 7));
+            let headers: Vec<&[u8]> =
+                packets.bytes.chunks(4 + MAX_PAYLOAD).map(|packet| &packet[..4]).collect();
+            assert_eq!(headers, [[255, 255, 255, 0], [255, 255, 255, 1], [rest as u8, 0, 0, 2]]);
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! Reads the TiDB of `-source` at a moment, and holds TiKV's GC there.
+
+pub(crate) mod failure;
+pub(crate) mod schema;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use binlog_catalog::TableRef;
+use binlog_catalog::meta::JobStep;
+use binlog_cluster::PdClient;
+use binlog_snapshot::{KeptVersions, SnapshotReader};
+use binlog_types::{CommitTs, Ts};
+use parking_lot::Mutex;
+
+use self::failure::Failure;
+use self::schema::Schema;
+use crate::context::Context;
+use crate::name::Name;
+use crate::source_settings::SourceSettings;
+
+/// How long TiKV keeps a snapshot for a drainer that has stopped.
+const HOLD_FOR: Duration = Duration::from_secs(3600);
+
+#[derive(Debug)]
+pub(crate) struct Source {
+    pub(crate) context: Arc<Context>,
+    pub(crate) settings: SourceSettings,
+    pd: PdClient,
+    hold: Mutex<Option<KeptVersions>>,
+}
+
+impl Source {
+    /// `None`: there is no `-source`.
+    pub(crate) fn of(context: &Arc<Context>) -> Option<Self> {
+        let (settings, pd) = (context.settings.source.clone()?, context.cluster.pd.clone()?);
+        Some(Source { context: Arc::clone(context), settings, pd, hold: Mutex::default() })
+    }
+
+    pub(crate) async fn now(&self) -> Result<CommitTs, Failure> {
+        Ok(self.pd.ts().await?.into())
+    }
+
+    pub(crate) async fn schema(&self, at: CommitTs) -> Result<Schema, Failure> {
+        Box::pin(Schema::read(&self.pd, &self.context.settings, at)).await
+    }
+
+    /// Connects to the source, and checks that it is the pumps' cluster.
+    pub(crate) async fn reader(&self) -> Result<SnapshotReader, Failure> {
+        let (server, cluster) = (&self.settings.server, &self.context.cluster);
+        let mut reader = Box::pin(SnapshotReader::connect(server)).await?;
+        let is_ours = match reader.cluster_id().await {
+            Some(id) => id == cluster.id.0,
+            None if !reader.is_tidb() => false,
+            None => {
+                let ids = reader.server_ids().await;
+                if ids.is_empty() {
+                    return Err(Failure::Passing(format!(
+                        "-source {server} does not say to which cluster it belongs"
+                    )));
+                }
+                cluster.registry.tidb_servers().await?.iter().any(|ours| ids.contains(&ours.ddl_id))
+            }
+        };
+        is_ours.then_some(reader).ok_or_else(|| {
+            Failure::Lasting(format!("-source {server} is no TiDB of cluster {}, whose binlogs the pumps have. Check -source and -pd-urls", cluster.id))
+        })
+    }
+
+    pub(crate) async fn reader_at(&self, at: CommitTs) -> Result<SnapshotReader, Failure> {
+        let mut reader = self.reader().await?;
+        reader.read_at(at).await?.then_some(reader).ok_or_else(Failure::collected)
+    }
+
+    fn service(&self) -> String {
+        format!("drainer-{}", self.context.node.id())
+    }
+
+    /// Holds TiKV's GC at `wanted`, or as early as it still can. Returns that moment.
+    pub(crate) async fn hold(&self, wanted: CommitTs) -> Result<CommitTs, Failure> {
+        let (hold, kept) =
+            KeptVersions::since(self.pd.clone(), self.service(), wanted.ts(), HOLD_FOR).await?;
+        *self.hold.lock() = Some(hold);
+        Ok(kept.into())
+    }
+
+    /// Lets TiKV's GC go on, also if an earlier run has held it.
+    pub(crate) async fn release(&self) {
+        *self.hold.lock() = None;
+        if let Err(error) = self.pd.update_service_safe_point(&self.service(), Duration::ZERO, Ts::ZERO).await
+        {
+            tracing::warn!(%error, "cannot release TiKV's GC; the hold ends by itself within an hour");
+        }
+    }
+}
+
+/// Fails if a DDL was running on one of the tables at the reader's moment. TiDB then shows a change that has no
+/// commit_ts yet. A job keeps its row in `mysql.tidb_ddl_job` until after that commit.
+pub(crate) async fn expect_no_ddl(reader: &mut SnapshotReader, tables: &[&TableRef]) -> Result<(), Failure> {
+    for json in reader.running_ddl_jobs().await? {
+        let job = JobStep::parse(json.into()).ok();
+        if let Some(table) =
+            tables.iter().find(|table| job.as_ref().is_none_or(|job| job.may_have_changed(table)))
+        {
+            return Err(Failure::Passing(format!("a DDL is changing {}", Name::of(table))));
+        }
+    }
+    Ok(())
+}
