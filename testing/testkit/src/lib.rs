@@ -28,6 +28,7 @@
 //! - [`Authority`] makes certificates.
 //! - [`missing_metrics`] finds metrics of the original that our programs lack.
 
+mod binlog_server;
 pub mod change_feed;
 mod client;
 mod compare;
@@ -38,6 +39,7 @@ mod etcd;
 mod fake_cluster;
 mod fake_pump;
 pub mod fixtures;
+mod follower;
 mod kafka_broker;
 mod metrics;
 mod original_pump;
@@ -55,6 +57,7 @@ mod tidb_snapshots;
 mod tls;
 mod zstd;
 
+pub use binlog_server::{BinlogServer, mysql_client};
 pub use client::Client;
 pub use compare::{Comparison, assert_same};
 pub use contents::{DatabaseContents, Row, TableContents};
@@ -62,6 +65,7 @@ pub use contract::{keeps_contract, keeps_pull_contract};
 pub use etcd::Etcd;
 pub use fake_cluster::{FakeCluster, Outcome, RegionFault};
 pub use fake_pump::{CLUSTER, FakePump, PumpState};
+pub use follower::Follower;
 pub use kafka_broker::KafkaBroker;
 pub use metrics::missing_metrics;
 pub use original_pump::{OriginalPump, leave_value_log};

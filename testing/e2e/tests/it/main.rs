@@ -25,6 +25,7 @@ mod large_transactions;
 mod live_database;
 mod memory;
 mod monitoring;
+mod mysql_binlog;
 mod object_storage;
 mod original_pumps;
 mod output_formats;

@@ -17,14 +17,14 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// One table with a key, and one without.
 const TWO_TABLES: &str = "~^(ints|nopk)$";
 
-struct Source {
-    system: System,
-    tidb: SqlServer,
-    url: String,
+pub(crate) struct Source {
+    pub(crate) system: System,
+    pub(crate) tidb: SqlServer,
+    pub(crate) url: String,
 }
 
 impl Source {
-    async fn start() -> Result<Self> {
+    pub(crate) async fn start() -> Result<Self> {
         let (system, present) = (replayed("types").await, Ts::new(last_commit_ts("types")));
         let tidb = live_server(&system, present, &[TidbSnapshots::VERSION]);
         tidb.sql(&format!(
@@ -42,7 +42,7 @@ impl Source {
         Ok(replica)
     }
 
-    fn holds_gc(&self) -> bool {
+    pub(crate) fn holds_gc(&self) -> bool {
         self.system.cluster.service_safe_points().keys().any(|service| service.starts_with("drainer-"))
     }
 }
@@ -65,9 +65,9 @@ async fn a_table_that_differs_is_found_and_copied_with_all_that_belongs_to_it() 
         expect_all(&replica.http("GET", "/metrics")?, &["binlog_drainer_table_equal_timestamp_seconds{"])?;
         let rows = server.dump(&["types"])?;
         server.sql(
-            "USE types; UPDATE ints SET id = 4711 ORDER BY id LIMIT 1; INSERT INTO nopk SELECT * FROM nopk LIMIT 1;
-             CREATE DATABASE own; CREATE TABLE own.parent (id INT PRIMARY KEY); SET foreign_key_checks = 0;
-             CREATE TABLE own.child (id INT, FOREIGN KEY (id) REFERENCES types.ints (id) ON DELETE CASCADE);
+            "USE types; UPDATE ints SET id = -4711 ORDER BY id LIMIT 1; INSERT INTO nopk SELECT * FROM nopk LIMIT 1;
+             CREATE DATABASE own; CREATE TABLE own.parent (id BIGINT PRIMARY KEY); SET foreign_key_checks = 0;
+             CREATE TABLE own.child (id BIGINT PRIMARY KEY, FOREIGN KEY (id) REFERENCES types.ints (id) ON DELETE CASCADE);
              ALTER TABLE ints ADD KEY own_index (id), ADD FOREIGN KEY (id) REFERENCES own.parent (id);
              CREATE TRIGGER noted AFTER INSERT ON ints FOR EACH ROW INSERT INTO own.parent VALUES (NEW.id);
              CREATE USER analyst; GRANT SELECT ON ints TO analyst",
@@ -77,9 +77,9 @@ async fn a_table_that_differs_is_found_and_copied_with_all_that_belongs_to_it() 
         let before = server.sql(belongings)?;
         expect_all(
             &replica.ctl("compare", 3)?,
-            &["missing: id = ", "extra: id = 4711", "types.nopk: differs"],
+            &["missing: id = ", "extra: id = -4711", "types.nopk: differs"],
         )?;
-        ensure!(!replica.http("GET", "/status")?.contains("id = 4711"), "the open status has a key");
+        ensure!(!replica.http("GET", "/status")?.contains("id = -4711"), "the open status has a key");
 
         let mut reader = Command::new("mariadb");
         reader.args(["--no-defaults", "-h127.0.0.1", "-uroot", &format!("-P{}", server.port())]);
@@ -98,7 +98,8 @@ async fn a_table_that_differs_is_found_and_copied_with_all_that_belongs_to_it() 
         reader.wait()?;
         replica.start(&["-copy", "-repair"])?;
         replica.wait_for_repairs(Ts::ZERO)?;
-        assert_eq!((server.dump(&["types"])?, server.sql(belongings)?), (rows, before));
+        assert_eq!(server.sql(belongings)?, before);
+        assert_eq!(server.dump(&["types"])?, rows);
         ensure!(wait_until(PATIENCE, || !source.holds_gc()), "GC is still held");
     }
     Ok(())

@@ -8,6 +8,7 @@
 mod backups;
 mod bank;
 mod doubts;
+mod mysql_binlog;
 mod node;
 mod record;
 mod replay;
@@ -83,6 +84,24 @@ fn main() -> anyhow::Result<ExitCode> {
             live.trial(mode, "upkeep_under_writes", Needs::default(), upkeep::under_writes),
             live.trial(mode, "upkeep_with_routes", Needs::default(), upkeep::with_routes),
             live.trial(mode, "upkeep_without_an_operator", Needs::default(), upkeep::without_an_operator),
+            live.trial(
+                mode,
+                "mysql_binlog_snapshots_under_writes",
+                Needs::default(),
+                mysql_binlog::snapshots_under_writes,
+            ),
+            live.trial(
+                mode,
+                "mysql_binlog_of_all_scenarios",
+                Needs::default(),
+                mysql_binlog::of_all_scenarios,
+            ),
+            live.trial(
+                mode,
+                "mysql_binlog_stops_before_a_doubt",
+                Needs::default(),
+                mysql_binlog::stops_before_a_doubt,
+            ),
             live.trial(mode, "bank_under_kill_9", Needs::default(), bank::survives_kills),
         ]);
     }
