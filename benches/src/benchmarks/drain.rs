@@ -18,6 +18,11 @@ pub(super) fn file(session: &mut Session) -> anyhow::Result<Report> {
     run(session, "drain-file", &Destination::BinlogFiles(folder.path().to_owned()), drain::replicate)
 }
 
+pub(super) fn mysql_binlog(session: &mut Session) -> anyhow::Result<Report> {
+    let folder = tempfile::tempdir_in(session.create_dir("files")?)?;
+    drain::write_and_serve(&session.options, folder.path())
+}
+
 pub(super) fn kafka(session: &mut Session) -> anyhow::Result<Report> {
     run(session, "drain-kafka", &Destination::kafka()?, drain::replicate)
 }

@@ -100,6 +100,8 @@ const BENCHMARKS: &[Benchmark] = &[
         about: "like restore-net, but the range inserts --num rows" },
     Benchmark { name: "undo", run: drain::undo, baseline: None,
         about: "reparo takes back an UPDATE of --num rows by column, beside a writer; then a raw loader writes the same rows" },
+    Benchmark { name: "mysql-binlog", run: drain::mysql_binlog, baseline: None,
+        about: "a drainer writes --num rows as MySQL's binlog and as our files; then it and a MySQL serve them to mysqlbinlog" },
     Benchmark { name: "copy", run: upkeep::copy, baseline: None,
         about: "a drainer copies --num rows from the real cluster in $BINLOG_CLUSTER; then Dumpling and a parallel load do" },
     Benchmark { name: "compare", run: upkeep::compare, baseline: None,

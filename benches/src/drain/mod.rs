@@ -12,6 +12,7 @@
 mod bare_producer;
 mod binlogs;
 mod destination;
+mod mysql_binlog;
 mod net;
 mod raw;
 mod site;
@@ -27,6 +28,7 @@ use crate::report::Report;
 
 pub(crate) use binlogs::Work;
 pub(crate) use destination::Destination;
+pub(crate) use mysql_binlog::write_and_serve;
 pub(crate) use net::compare_with_replay;
 pub(crate) use undo::undo_beside_writer;
 

@@ -206,6 +206,16 @@ impl Site {
     }
 }
 
+impl Phase {
+    /// Makes a phase of each transaction.
+    pub(super) fn one_by_one(self) -> impl Iterator<Item = Phase> {
+        self.prewrites
+            .into_iter()
+            .zip(self.commits)
+            .map(|(prewrite, commit)| Phase { prewrites: vec![prewrite], commits: vec![commit] })
+    }
+}
+
 fn text(path: &Path) -> String {
     path.display().to_string()
 }

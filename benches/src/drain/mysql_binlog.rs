@@ -1,0 +1,145 @@
+//! Measures how fast the drainer writes MySQL's binlog, and how fast and how soon `mysqlbinlog` gets it.
+
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use anyhow::ensure;
+use binlog_drainer::Drainer;
+use binlog_testkit::{Mysql, free_port, mysql_client};
+
+use super::binlogs::Work;
+use super::destination::Destination;
+use super::site::{PHASE_LIMIT, Site};
+use crate::latency::Latencies;
+use crate::options::Options;
+use crate::process::{Meter, Usage};
+use crate::report::Report;
+
+const FILE: &str = "tidb-bin.000001";
+const FOLLOWERS: usize = 10;
+const TIMED_TRANSACTIONS: usize = 1000;
+
+async fn start(site: &Site, dir: &Path, port: Option<u16>) -> anyhow::Result<Drainer> {
+    let mut config = site.drainer(&Destination::BinlogFiles(dir.to_owned()), 1);
+    if let Some(port) = port {
+        (config.syncer.db_type, config.mysql_addr) = ("mysql-binlog".to_owned(), format!("127.0.0.1:{port}"));
+        (config.syncer.to.user, config.syncer.to.password) = ("repl".to_owned(), "secret".to_owned());
+    }
+    Ok(Box::pin(Drainer::start(config)).await?)
+}
+
+async fn wait(is_done: impl Fn() -> bool) -> anyhow::Result<()> {
+    let begun = Instant::now();
+    while !is_done() {
+        ensure!(begun.elapsed() < PHASE_LIMIT, "the binlog does not arrive");
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+    Ok(())
+}
+
+/// Measures a drainer that finds all binlogs in the pump, until its files are durable.
+async fn write(work: Work, dir: &Path, port: Option<u16>) -> anyhow::Result<(Usage, Drainer, Site)> {
+    let site = Site::start().await?;
+    let (ends, phases) = site.split_phases(work).await?;
+    for phase in phases {
+        site.write_phase(phase).await?;
+    }
+    site.wait_for_watermark(ends.end).await?;
+    let (drainer, meter) = (start(&site, dir, port).await?, Meter::start(None)?);
+    wait(|| drainer.applied_through() >= ends.end).await?;
+    Destination::BinlogFiles(dir.to_owned()).sync_files()?;
+    Ok((meter.usage()?, drainer, site))
+}
+
+/// The command that copies the first file into a directory.
+fn fetch(port: u16, into: &Path) -> anyhow::Result<Command> {
+    std::fs::create_dir_all(into)?;
+    let mut command = mysql_client("mysqlbinlog", port);
+    command
+        .args(["-R", "--raw", "--ssl-mode=DISABLED", "--get-server-public-key", FILE])
+        .current_dir(into)
+        .stderr(Stdio::null());
+    Ok(command)
+}
+
+fn size(dir: &Path) -> u64 {
+    dir.join(FILE).metadata().map_or(0, |file| file.len())
+}
+
+/// The median of five, in MB/s.
+fn serving_speed(port: u16, original: &Path, into: &Path) -> anyhow::Result<f64> {
+    let mut times = Vec::new();
+    for _ in 0..5 {
+        let begun = Instant::now();
+        ensure!(
+            fetch(port, into)?.status()?.success() && size(into) == size(original),
+            "the copy is incomplete"
+        );
+        times.push(begun.elapsed());
+        std::fs::remove_dir_all(into)?;
+    }
+    times.sort();
+    Ok(size(original) as f64 / 1e6 / times[2].as_secs_f64())
+}
+
+fn speed_of_mysql(original: &Path, dir: &Path) -> anyhow::Result<f64> {
+    std::fs::create_dir(dir)?;
+    std::fs::copy(original.join(FILE), dir.join(FILE))?;
+    std::fs::write(dir.join("tidb-bin.index"), format!("{}\n", dir.join(FILE).display()))?;
+    let mysql = Mysql::start_with(&[
+        &format!("--log-bin={}/tidb-bin", dir.display()),
+        "--gtid-mode=ON",
+        "--enforce-gtid-consistency",
+    ])?;
+    mysql.sql("CREATE USER repl IDENTIFIED BY 'secret'; GRANT REPLICATION SLAVE ON *.* TO repl")?;
+    serving_speed(mysql.port(), original, &dir.join("copy"))
+}
+
+/// The p99 in microseconds, from before a transaction goes to the pump until a client has written it.
+async fn latency(work: Work, dir: &Path) -> anyhow::Result<u64> {
+    let (site, port, copy) = (Site::start().await?, free_port(), dir.join("copy"));
+    let (ends, [created, small, _]) = site.split_phases(work).await?;
+    let drainer = start(&site, dir, Some(port)).await?;
+    site.write_phase(created).await?;
+    // It ends with its connection.
+    let mut client = fetch(port, &copy)?.arg("--stop-never").spawn()?;
+    wait(|| drainer.applied_through() >= ends.created && size(&copy) == size(dir)).await?;
+    let latencies = Latencies::new();
+    let mut recorder = latencies.recorder();
+    for transaction in small.one_by_one().take(TIMED_TRANSACTIONS) {
+        let (before, begun) = (size(dir), Instant::now());
+        site.write_phase(transaction).await?;
+        wait(|| size(dir) > before && size(&copy) == size(dir)).await?;
+        recorder.record_since(begun);
+    }
+    drop((recorder, drainer));
+    client.wait()?;
+    Ok(latencies.summary().0.p99)
+}
+
+pub(crate) fn write_and_serve(options: &Options, dir: &Path) -> anyhow::Result<Report> {
+    let (work, files, port) = (|| Work::from_options(options), dir.join("binlog"), free_port());
+    tokio::runtime::Runtime::new()?.block_on(async {
+        let (own, rows) = (write(work()?, &dir.join("own"), None).await?.0, work()?.size());
+        let (usage, drainer, site) = write(work()?, &files, Some(port)).await?;
+        let meter = Meter::start(None)?;
+        let alone = meter.usage()?.peak;
+        let followers =
+            (0..FOLLOWERS).map(|number| Ok(fetch(port, &dir.join(format!("followers/{number}")))?.spawn()?));
+        for mut follower in followers.collect::<anyhow::Result<Vec<_>>>()? {
+            ensure!(follower.wait()?.success(), "a follower has failed");
+        }
+        let added = meter.usage()?.peak.saturating_sub(alone);
+        std::fs::remove_dir_all(dir.join("followers"))?;
+        let speed = serving_speed(port, &files, &dir.join("copy"))?;
+        drop((drainer, site));
+        Ok(Report::new("mysql-binlog", rows.bulk_rows + rows.small_rows, size(&files), &usage)
+            .with("writing/our binlog files", own.elapsed.as_secs_f64() / usage.elapsed.as_secs_f64())
+            .with("serving MB/s", speed)
+            .with("serving/MySQL", speed / speed_of_mysql(&files, &dir.join("mysql"))?)
+            .with("MB for ten followers", added as f64 / 1e6)
+            .with("p99 us to a client", latency(work()?, &dir.join("timed")).await? as f64)
+            .with_note("an op is a row; cpu and peak of pump and drainer"))
+    })
+}
