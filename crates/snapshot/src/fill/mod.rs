@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use binlog_catalog::{Column, Row, Value, doubt_about, tp};
-use binlog_database::{Destination, MySqlDestination, Session};
+use binlog_database::{DbKind, Destination, MySqlDestination, Session};
 use binlog_sink::bulk::{insert_rows, replicated_columns};
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 use parking_lot::Mutex;
@@ -32,6 +32,8 @@ use crate::text_rows::parse_row;
 const MAX_READERS: usize = 4;
 /// Each writer has a batch in memory.
 const MAX_WRITERS: usize = 32;
+/// The writers for each reader. Its batches are neighbours, and InnoDB takes them more slowly from more writers.
+const INNODB_WRITERS: usize = 2;
 
 /// From where to where the rows go.
 #[derive(Clone, Debug)]
@@ -74,7 +76,12 @@ impl Fill {
             parts.push(of_table);
         }
         self.rows.store(rows, Ordering::Relaxed);
-        let writers = if session.is_sqlite() { 1 } else { self.writers.clamp(1, MAX_WRITERS) };
+        let useful = match session.kind() {
+            DbKind::Sqlite => 1,
+            DbKind::TiDb => MAX_WRITERS,
+            DbKind::MySql | DbKind::MariaDb => INNODB_WRITERS * open_parts.len().clamp(1, MAX_READERS),
+        };
+        let writers = self.writers.clamp(1, useful);
         self.copy_parts(open_parts, writers, &progress).await?;
         let mut doubts = Vec::new();
         for (table, parts) in tables.iter().zip(parts) {
