@@ -52,7 +52,7 @@ impl Relation {
                 name != "Value" && self.rows.iter().all(|row| row[index].as_ref().is_some_and(is_number));
             (name.clone(), if has_numbers && !self.rows.is_empty() { "BIGINT" } else { "VARCHAR" }.to_owned())
         };
-        out.columns(&Vec::from_iter(self.columns.iter().enumerate().map(column)));
+        out.columns(&Vec::from_iter(self.columns.iter().enumerate().map(column)), |_| None);
         for row in &self.rows {
             out.row(row.iter().map(|value| value.as_ref().map(String::as_bytes)));
         }

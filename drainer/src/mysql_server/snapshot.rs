@@ -125,7 +125,7 @@ impl Tables {
             backtick(&name.table)
         ))?;
         let (columns, mut rows) = self.reader.select(sql, time_zone).await.map_err(Failure::from)?;
-        wire.out.columns(&columns);
+        wire.out.columns(&columns, |name| table.table.column(name)?.ty.flen.try_into().ok());
         while let Some(row) = rows.next().await.map_err(Failure::from)? {
             wire.out.row((0..columns.len()).map(|index| text(&row, index)));
             if wire.out.is_full() {

@@ -105,7 +105,8 @@ impl Packets {
     }
 
     /// Begins a result. Each column has its name, and the name of its type.
-    pub(super) fn columns(&mut self, columns: &[(String, String)]) {
+    /// `length_of` gets a column's name. Connector/J reads BIT(1) right only with its length, and without the binary flag.
+    pub(super) fn columns(&mut self, columns: &[(String, String)], length_of: impl Fn(&str) -> Option<u32>) {
         const BINARY: u8 = 63;
         const BINARY_FLAG: u16 = 128;
         const UNSIGNED_FLAG: u16 = 32;
@@ -123,10 +124,11 @@ impl Packets {
             self.add(|out| {
                 ["def", "", "", "", name, name].iter().for_each(|text| put_counted(out, text.as_bytes()));
                 out.extend([12, if is_text { UTF8MB4 } else { BINARY }, 0]);
-                out.put_u32_le(u16::MAX.into());
+                out.put_u32_le(length_of(name).filter(|_| !is_text).unwrap_or(u16::MAX.into()));
                 out.push(code);
                 out.put_u16_le(
-                    BINARY_FLAG * u16::from(!is_text) + UNSIGNED_FLAG * u16::from(base.len() < ty.len()),
+                    BINARY_FLAG * u16::from(!is_text && code != tp::BIT)
+                        + UNSIGNED_FLAG * u16::from(base.len() < ty.len()),
                 );
                 out.extend([
                     if matches!(code, tp::DATETIME | tp::TIMESTAMP | tp::DURATION) { 6 } else { 0 },

@@ -14,7 +14,8 @@ const SET_VALUES: u8 = 5;
 const ENUM_VALUES: u8 = 6;
 const PRIMARY_KEY: u8 = 8;
 const PRIMARY_KEY_WITH_PREFIXES: u8 = 9;
-const ENUM_AND_SET_CHARSETS: u8 = 11;
+/// The first collation, and then the exceptions. Debezium 3.0 fails on the other form, a plain list.
+const ENUM_AND_SET_CHARSETS: u8 = 10;
 const VISIBILITY: u8 = 12;
 
 /// One definition of a table.
@@ -62,13 +63,13 @@ impl TableMap {
         put_bits(&mut body, stored.iter().map(|column| !column.ty.is_not_null()));
 
         let mut fields = std::collections::BTreeMap::<u8, Vec<u8>>::new();
-        let mut signs = Vec::new();
+        let (mut signs, mut collations) = (Vec::new(), Vec::new());
         for (Column { name, ty, .. }, (_, format)) in stored.iter().zip(&columns) {
             put_counted(fields.entry(NAMES).or_default(), name.as_bytes());
             if ty.is_integer() || matches!(ty.tp, tp::FLOAT | tp::DOUBLE | tp::NEW_DECIMAL | tp::YEAR) {
                 signs.push(ty.is_unsigned() || ty.tp == tp::YEAR);
             } else if matches!(ty.tp, tp::ENUM | tp::SET) {
-                put_length(fields.entry(ENUM_AND_SET_CHARSETS).or_default(), format.collation);
+                collations.push(format.collation);
                 let values =
                     fields.entry(if ty.tp == tp::SET { SET_VALUES } else { ENUM_VALUES }).or_default();
                 put_length(values, ty.elems.len());
@@ -76,6 +77,16 @@ impl TableMap {
             } else if matches!(format.code, tp::VARCHAR | tp::STRING | tp::BLOB) {
                 put_length(fields.entry(CHARSETS).or_default(), format.collation);
             }
+        }
+        let exceptions =
+            collations.iter().enumerate().filter(|(_, collation)| Some(*collation) != collations.first());
+        for number in collations
+            .first()
+            .copied()
+            .into_iter()
+            .chain(exceptions.flat_map(|(index, collation)| [index, *collation]))
+        {
+            put_length(fields.entry(ENUM_AND_SET_CHARSETS).or_default(), number);
         }
         // These have the highest bit of each byte first.
         for (field, bits) in [(SIGNEDNESS, signs), (VISIBILITY, vec![true; stored.len()])] {

@@ -36,6 +36,7 @@ pub(crate) fn snapshots_under_writes(site: &mut Site) -> Result<()> {
     let (source, mut server) = (site.source.client(), server(site, "")?);
     let bank = Bank::open(source)?;
     bank.work()?;
+    source.sql("CREATE TABLE bank.flags (f BIT(1)); INSERT INTO bank.flags VALUES (1)")?;
     let replica = replica_from_dump(&server)?;
     for ddl in [
         "accounts ADD note INT NOT NULL DEFAULT 5, ADD UNIQUE u (id, balance)",
@@ -50,9 +51,17 @@ pub(crate) fn snapshots_under_writes(site: &mut Site) -> Result<()> {
         source.sql(&format!("ALTER TABLE bank.{ddl}"))?;
         bank.work()?;
     }
+    source.sql(
+        "CREATE TABLE bank.kinds (e ENUM('a', 'b'), s SET('x', 'y') COLLATE utf8mb4_general_ci);
+         INSERT INTO bank.kinds VALUES ('b', 'x')",
+    )?;
+    // Debezium has this row from its snapshot. It goes only if the stream has the same value for it.
+    source.sql("UPDATE bank.flags SET f = NULL")?;
     bank.close()?;
     expect_replica(site, &server, &replica)?;
     for mut follower in followers {
+        follower.expect(&source, "bank.kinds", &["e"])?;
+        follower.expect(&source, "bank.flags", &["f"])?;
         follower.expect(&source, "bank.accounts", &["id", "balance"])?;
         follower.expect(&source, "bank.transfers", &["payer", "payee", "amount"])?;
     }
