@@ -83,6 +83,14 @@ fn a_pump_captures_a_large_transaction_with_little_memory() {
 }
 
 #[test]
+fn mysql_and_the_drainer_serve_the_same_file() {
+    let dir = tempfile::tempdir().unwrap();
+    // The benchmark fails if a client does not get all of it.
+    let reports = run(dir.path(), &["--benchmarks=mysql-binlog", "--num=1000"]);
+    assert!(figure(&reports[0], "operations") >= 1000.0, "{reports:?}");
+}
+
+#[test]
 fn restores_and_the_undo_give_the_right_rows() {
     let dir = tempfile::tempdir().unwrap();
     // The benchmarks fail if the results differ.
