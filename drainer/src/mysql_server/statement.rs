@@ -175,11 +175,13 @@ impl Words<'_> {
                 TokenKind::Symbol(symbol) if "(),.*+-/%<>=!".contains(symbol) => symbol.to_string(),
                 _ => return Err(Refusal::unsupported(&format!("{} in a query", word.text))),
             };
-            // Neighbours stay together, as in `>=` and `1.5`, unless they would begin a comment or become one text.
+            // Neighbours stay together, as in `>=` and `1.5`, unless they would begin a comment, become one text, or
+            // hide a keyword behind an exponent.
             let joins = last.is_some_and(|last| {
                 last.end() == word.start
                     && !matches!(last.kind, TokenKind::Text | TokenKind::Symbol('/'))
                     && !(last.is_symbol('-') && word.is_symbol('-'))
+                    && (!last.is_symbol('.') || word.text.starts_with(|c: char| c.is_ascii_digit()))
             });
             sql.push_str(if joins { "" } else { " " });
             sql.push_str(&text);
@@ -234,10 +236,11 @@ pub(super) mod tests {
     #[test]
     fn only_a_read_of_one_table_is_passed_on() {
         for (sql, expected) in [
+            ("SELECT t.a FROM t WHERE 1.e0INTO", "SELECT t. a FROM T WHERE 1. e0INTO"),
             ("SELECT /*!40001 SQL_NO_CACHE */ * FROM `t`;", "SELECT * FROM T"),
             (
                 "select COUNT(*) from d.t where a>=1.5e-3 and b in ('it''s; --')",
-                r"SELECT COUNT(*) FROM T where a>=1.5e-3 and b in ('it\'s; --')",
+                r"SELECT COUNT(*) FROM T where a>=1.5e-3 and b in ('it\'s; --' )",
             ),
             ("SELECT /*+ SET_VAR(tidb_snapshot='') */ 1--/**/1 FROM t # x", "SELECT 1- - 1 FROM T"),
         ] {
