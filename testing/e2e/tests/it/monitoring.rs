@@ -15,6 +15,7 @@ use binlog_workload::{Options, Workload};
 use serde_json::{Value, json};
 
 use crate::support::{start_drainer, start_pumps_with};
+use crate::upkeep::metrics_after_a_comparison;
 
 const LIMIT: Duration = Duration::from_secs(90);
 
@@ -200,12 +201,13 @@ fn alerts_fire_when_a_cluster_breaks_and_the_dashboard_has_data() {
     others.into_iter().for_each(|query| prometheus.wait_for_result(query));
     let text = fs::read_to_string(shipped("alerts.yml")).unwrap() + &queries.join(" ");
     let exported = prometheus.ask("label/__name__/values", "");
+    // The drainer of this cluster has no source to compare with.
+    let compared = tokio::runtime::Runtime::new().unwrap().block_on(metrics_after_a_comparison()).unwrap();
     for word in text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_') {
         let is_metric = ["binlog_", "reparo_", "process_"].iter().any(|prefix| word.starts_with(prefix));
-        assert!(
-            !is_metric || exported.as_array().unwrap().contains(&json!(word)),
-            "no program exports {word}"
-        );
+        let is_exported =
+            exported.as_array().unwrap().contains(&json!(word)) || compared.contains(&format!("\n{word}{{"));
+        assert!(!is_metric || is_exported, "no program exports {word}");
     }
 
     // The drainer's own metrics end with it. The pump still reports it.

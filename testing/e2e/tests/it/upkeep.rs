@@ -47,6 +47,15 @@ impl Source {
     }
 }
 
+/// What a drainer exports that compares its tables regularly.
+pub(crate) async fn metrics_after_a_comparison() -> Result<String> {
+    let source = Source::start().await?;
+    let mut replica = source.replica(None, TWO_TABLES)?;
+    replica.start(&["-copy", "-compare-every=24h"])?;
+    replica.ctl("compare", 0)?;
+    replica.http("GET", "/metrics")
+}
+
 fn expect_all(text: &str, parts: &[&str]) -> Result<()> {
     parts.iter().try_for_each(|part| {
         ensure!(text.contains(part), "no {part:?} in:\n{text}");
