@@ -262,7 +262,7 @@ impl Connection {
         self.drop_if_lost(result)
     }
 
-    /// Runs a query as [`Connection::execute_long`] runs a statement.
+    /// Runs a query as `Connection::execute_long` runs a statement.
     pub async fn fetch_long(&mut self, sql: &str) -> sqlx::Result<Vec<MySqlRow>> {
         let query = sqlx::raw_sql(AssertSqlSafe(sql.to_owned()));
         self.session().await?;

@@ -23,5 +23,5 @@ pub enum FollowError {
     StorageFailed(#[from] SchemaStorageError),
 }
 
-/// An error of a [`SchemaStorage`].
+/// An error of a `SchemaStorage`.
 pub type SchemaStorageError = Box<dyn std::error::Error + Send + Sync>;

@@ -102,7 +102,7 @@ pub(crate) fn count_copies_query(layout: &Layout, patterns: &[RowPattern<'_>]) -
     count_query(&table, conditions.iter().map(String::as_str), &any)
 }
 
-/// Converts the result of a [`count_copies_query`] to one count per pattern. `patterns` is the number of patterns.
+/// Converts the result of a `count_copies_query` to one count per pattern. `patterns` is the number of patterns.
 pub fn copy_counts(patterns: usize, rows: Vec<Vec<Option<String>>>) -> Vec<u64> {
     let mut copies = vec![0; patterns];
     for row in rows {
