@@ -81,7 +81,15 @@ async fn a_drainer_waits_for_its_first_pump_and_takes_a_new_one_before_it_is_onl
     let site = Site::new();
     site.cluster();
     let drainer = site.drainer().await;
-    let status = http(&drainer.addr, "GET /status").await;
+    let mut status = http(&drainer.addr, "GET /status").await;
+    // The drainer serves before it has looked for pumps.
+    for _ in 0..1000 {
+        if !status.contains("\"WaitsFor\":\"starting\"") {
+            break;
+        }
+        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        status = http(&drainer.addr, "GET /status").await;
+    }
     assert!(status.contains("\"PumpPos\":{}") && status.contains("no pump is registered"), "{status}");
     let a = site.pump("pump-a").await;
     let mut workload =
