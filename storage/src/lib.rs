@@ -106,7 +106,7 @@ pub use options::{Options, Tuning};
 pub use read::scan::Scan;
 pub use read::verify::VerifyReport;
 pub use record::{
-    Commit, CorruptRange, LookupResult, Prewrite, SchemaEntry, SchemaRelevance, Unresolved, Write,
+    Commit, CorruptRange, LookupResult, Prewrite, SchemaEntry, SchemaId, SchemaRelevance, Unresolved, Write,
     WriteCallback, WriteResult,
 };
 pub use store::{ImportedRecords, Origin, Store};

@@ -113,6 +113,22 @@ pub struct SchemaEntry {
     pub value: Bytes,
 }
 
+/// Names one version of a schema object. Sorts by version, then by kind and id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[allow(missing_docs, reason = "see SchemaEntry")]
+pub struct SchemaId {
+    pub schema_version: SchemaVersion,
+    pub kind: u8,
+    pub id: i64,
+}
+
+impl SchemaEntry {
+    /// The name of this entry.
+    pub fn schema_id(&self) -> SchemaId {
+        SchemaId { schema_version: self.schema_version, kind: self.kind, id: self.id }
+    }
+}
+
 /// A prewrite, commit or record that the store has under a timestamp, for debugging. Large payloads are cut off
 /// after about 4 MiB.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,7 +1,8 @@
 //! Stores schema objects (definitions of tables and the like) and small caller-defined values. They change
 //! rarely, so each write syncs the disk.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
+use std::ops::Bound;
 use std::sync::atomic::Ordering;
 
 use binlog_types::SchemaVersion;
@@ -9,10 +10,13 @@ use bytes::Bytes;
 
 use crate::format::keys::SchemaKey;
 use crate::format::{checked, meta};
-use crate::record::{SchemaEntry, SchemaRelevance};
+use crate::record::{SchemaEntry, SchemaId, SchemaRelevance};
 use crate::rocks::{Batch, Cf, Durability, ReadPattern};
 use crate::shared::Shared;
 use crate::{Error, identity};
+
+/// After this many bytes of schema objects, the store flushes. Otherwise only records would make it do so.
+const FLUSH_BYTES: usize = 32 << 20;
 
 /// Describes the position of a schema object, for error messages.
 pub(crate) fn describe(key: SchemaKey) -> String {
@@ -27,8 +31,9 @@ fn write_synced(shared: &Shared, db: &crate::rocks::Db, batch: Batch<'_>) -> Res
     db.write(batch, Durability::Synced).map_err(|error| shared.health.poison(&error))
 }
 
-pub(crate) fn put(shared: &Shared, entries: Vec<SchemaEntry>, up_to: SchemaVersion) -> Result<(), Error> {
-    let _one_at_a_time = shared.schema_lock.lock();
+/// Returns whether the caller should flush the store.
+pub(crate) fn put(shared: &Shared, entries: Vec<SchemaEntry>, up_to: SchemaVersion) -> Result<bool, Error> {
+    let mut unflushed_bytes = shared.schema_lock.lock();
     let db = shared.writable_db()?;
     let mut batch = db.batch(1 << 10);
     let mut values = HashMap::with_capacity(entries.len());
@@ -51,10 +56,47 @@ pub(crate) fn put(shared: &Shared, entries: Vec<SchemaEntry>, up_to: SchemaVersi
         batch.put(Cf::Meta, meta::SCHEMA_COMPLETE, &value);
     }
     if !batch.is_empty() {
+        *unflushed_bytes += batch.bytes();
         write_synced(shared, &db, batch)?;
     }
+    // Whoever sees the new version must also find its entries.
+    if let Some(ids) = &mut *shared.schema_ids.lock() {
+        ids.extend(entries.iter().map(SchemaEntry::schema_id));
+    }
     shared.schema_version.fetch_max(up_to.0, Ordering::AcqRel);
-    Ok(())
+    let needs_flush = *unflushed_bytes >= FLUSH_BYTES;
+    *unflushed_bytes %= FLUSH_BYTES;
+    Ok(needs_flush)
+}
+
+/// The keys are sorted by object, but readers ask by version. So the first call builds an index in memory.
+pub(crate) fn ids(shared: &Shared, after: SchemaVersion) -> Result<Vec<SchemaId>, Error> {
+    shared.db()?;
+    let mut index = shared.schema_ids.lock();
+    let ids = match &mut *index {
+        Some(ids) => ids,
+        none => {
+            let mut ids = Vec::new();
+            let note = |key: &SchemaKey| {
+                ids.push(SchemaId { schema_version: key.version, kind: key.kind, id: key.id });
+                false
+            };
+            visit(shared, None, note, None, drop)?;
+            none.insert(BTreeSet::from_iter(ids))
+        }
+    };
+    let last = SchemaId { schema_version: after, kind: u8::MAX, id: i64::MAX };
+    Ok(ids.range((Bound::Excluded(last), Bound::Unbounded)).copied().collect())
+}
+
+pub(crate) fn get(
+    shared: &Shared,
+    SchemaId { schema_version, kind, id }: SchemaId,
+) -> Result<Option<SchemaEntry>, Error> {
+    let (db, key) = (shared.db()?, SchemaKey { kind, id, version: schema_version });
+    let Some(stored) = db.get(Cf::Schema, &key.encode())? else { return Ok(None) };
+    let value = Bytes::copy_from_slice(checked_body(key, stored.as_ref())?);
+    Ok(Some(SchemaEntry { kind, id, schema_version, value }))
 }
 
 pub(crate) fn read(
@@ -93,20 +135,23 @@ pub(crate) fn gc(
     let _one_at_a_time = shared.schema_lock.lock();
     let db = shared.writable_db()?;
     let mut batch = db.batch(1 << 10);
-    let mut deleted = 0;
+    let mut deleted = Vec::new();
     // Start below every version, to visit all.
     visit_with_need(shared, SchemaVersion(i64::MIN), relevance, temporary_kind, |entry, is_needed| {
         if !is_needed {
             let key = SchemaKey { kind: entry.kind, id: entry.id, version: entry.schema_version };
             batch.delete(Cf::Schema, &key.encode());
-            deleted += 1;
+            deleted.push(entry.schema_id());
         }
     })?;
-    if deleted > 0 {
+    if !deleted.is_empty() {
         write_synced(shared, &db, batch)?;
-        shared.counters.collected_schema_entries.add(deleted);
+        if let Some(ids) = &mut *shared.schema_ids.lock() {
+            deleted.iter().for_each(|id| _ = ids.remove(id));
+        }
+        shared.counters.collected_schema_entries.add(deleted.len());
     }
-    Ok(deleted)
+    Ok(deleted.len())
 }
 
 /// Calls `visitor` for every entry above `after`. The second argument says whether a reader needs the entry.
@@ -148,7 +193,7 @@ fn visit_with_need(
 fn visit(
     shared: &Shared,
     lower: Option<SchemaKey>,
-    filter: impl Fn(&SchemaKey) -> bool,
+    mut filter: impl FnMut(&SchemaKey) -> bool,
     upper: Option<SchemaKey>,
     mut visitor: impl FnMut(SchemaEntry),
 ) -> Result<(), Error> {

@@ -46,8 +46,10 @@ pub(crate) struct Shared {
     pub(crate) ahead_callbacks: Arc<Callbacks>,
     pub(crate) health: Health,
     pub(crate) counters: Counters,
-    /// Serializes changes to schema objects.
-    pub(crate) schema_lock: Mutex<()>,
+    /// Serializes changes to schema objects, and counts their bytes since they last caused a flush.
+    pub(crate) schema_lock: Mutex<usize>,
+    /// All schema objects. `None`: nobody has asked for them yet.
+    pub(crate) schema_ids: Mutex<Option<std::collections::BTreeSet<crate::record::SchemaId>>>,
     /// Serializes GC and changes to the stored gaps.
     pub(crate) gc_lock: Mutex<()>,
     /// Records that a read-only store has recovered in memory. `None` if the store is open for writing.
@@ -100,6 +102,7 @@ impl Shared {
             health: Health::default(),
             counters: Counters::default(),
             schema_lock: Mutex::default(),
+            schema_ids: Mutex::default(),
             gc_lock: Mutex::default(),
             stored_gaps: Mutex::new(stored_gaps),
             last_late_warning: Mutex::default(),

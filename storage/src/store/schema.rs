@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::Store;
 use crate::format::keys::SchemaKey;
-use crate::record::{SchemaEntry, SchemaRelevance};
+use crate::record::{SchemaEntry, SchemaId, SchemaRelevance};
 use crate::{Error, schema};
 
 impl Store {
@@ -19,7 +19,7 @@ impl Store {
     /// nothing is stored. [`Error::Corrupt`], [`Error::Poisoned`] if the write fails, [`Error::ReadOnly`],
     /// [`Error::Closed`].
     pub fn put_schema(&self, entries: Vec<SchemaEntry>, up_to: SchemaVersion) -> Result<(), Error> {
-        schema::put(self.shared(), entries, up_to)
+        if schema::put(self.shared(), entries, up_to)? { self.flush() } else { Ok(()) }
     }
 
     /// All schema objects with a version above `after`, sorted by (version, kind, id).
@@ -30,6 +30,23 @@ impl Store {
         let mut entries = schema::read(self.shared(), None, |key| key.version > after, None)?;
         entries.sort_by_key(|entry| (entry.schema_version, entry.kind, entry.id));
         Ok(entries)
+    }
+
+    /// Names the entries of [`Store::schema`], so that a caller can read them one by one. Only the first call reads the
+    /// whole history.
+    ///
+    /// # Errors
+    /// [`Error::Corrupt`], [`Error::Internal`], [`Error::Closed`].
+    pub fn schema_ids(&self, after: SchemaVersion) -> Result<Vec<SchemaId>, Error> {
+        schema::ids(self.shared(), after)
+    }
+
+    /// Reads one entry. `None`: it was never stored, or [`Store::gc_schema`] has deleted it.
+    ///
+    /// # Errors
+    /// [`Error::Corrupt`], [`Error::Internal`], [`Error::Closed`].
+    pub fn schema_entry(&self, id: SchemaId) -> Result<Option<SchemaEntry>, Error> {
+        schema::get(self.shared(), id)
     }
 
     /// Like [`Store::schema`], but omits the versions that are obsolete at the reader's start position.
