@@ -22,6 +22,7 @@ mod history;
 mod interpret;
 pub mod meta;
 mod model;
+pub mod packed;
 mod row;
 pub mod sql;
 mod tidb_clauses;
@@ -32,8 +33,8 @@ pub use error::Error;
 pub use filter::{FilterLists, NamePattern, SYSTEM_SCHEMAS, TableFilter, wildcard_pattern};
 pub use history::{SchemaHistory, object_key, precedes_start, same_object};
 pub use interpret::{
-    Interpreted, InterpretedLarge, Interpreter, LargeTransaction, PayloadReader, Remarks, SequenceValue,
-    SkipReason, Start, UnknownDdlPolicy, doubt_about,
+    Interpreted, InterpretedLarge, Interpreter, LargeTransaction, Omitted, PayloadReader, Remarks,
+    SequenceValue, SkipReason, Start, UnknownDdlPolicy, doubt_about,
 };
 pub use model::{
     ChangeKind, Chunk, Column, ColumnType, Database, Ddl, Event, Index, IndexColumn, Row, RowChange,

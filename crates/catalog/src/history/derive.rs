@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
+use binlog_proto::store::ObjectKind;
 use binlog_types::{JobId, SchemaVersion, TableId};
 
 use super::{SchemaHistory, Version, Versions};
 use crate::ddl_text::renames;
 use crate::meta::{Job, job_type, partition_ids};
+use crate::packed::PackedTable;
 use crate::{Table, TableKind};
 
 impl SchemaHistory {
@@ -25,15 +27,10 @@ impl SchemaHistory {
         }
     }
 
-    fn put_derived(
-        &mut self,
-        id: TableId,
-        version: SchemaVersion,
-        parent_id: i64,
-        table: Option<Table>,
-    ) -> TableId {
-        let value = table.map(|table| Arc::new(Table { id, version, ..table }));
-        let finished_ts = self.finished_ts_of(version);
+    fn put_derived(&mut self, id: TableId, job: &Job, parent_id: i64, table: Option<Table>) -> TableId {
+        let version = job.version;
+        let value = table.map(|table| PackedTable::whole(Arc::new(Table { id, version, ..table })));
+        let finished_ts = self.finished_ts_of(job);
         self.tables.entry(id).or_default().entry(version).or_insert(Version {
             value,
             parent_id,
@@ -42,11 +39,13 @@ impl SchemaHistory {
         id
     }
 
-    /// The `finished_ts` of any object that changed in the same schema version; 0 if unknown.
-    fn finished_ts_of(&self, version: SchemaVersion) -> u64 {
-        let tables = self.tables.values().filter_map(|v| v.get(&version)).map(|v| v.finished_ts);
-        let databases = self.databases.values().filter_map(|v| v.get(&version)).map(|v| v.finished_ts);
-        tables.chain(databases).find(|ts| *ts != 0).unwrap_or(0)
+    /// The `finished_ts` of any object that the job describes; 0 if unknown.
+    fn finished_ts_of(&self, job: &Job) -> u64 {
+        let mut times = job.changed_objects.iter().filter_map(|object| match object.kind {
+            ObjectKind::Table => Some(self.table_version(TableId(object.id), job.version)?.finished_ts),
+            _ => Some(self.databases.get(&object.id)?.get(&job.version)?.finished_ts),
+        });
+        times.find(|ts| *ts != 0).unwrap_or(0)
     }
 
     /// EXCHANGE PARTITION: the job describes the partitioned table. The plain table gets the id of the
@@ -69,12 +68,12 @@ impl SchemaHistory {
         };
         match by_partitions() {
             Some((id, (parent_id, plain))) => {
-                vec![self.put_derived(id, job.version, parent_id, Some((*plain).clone()))]
+                vec![self.put_derived(id, job, parent_id, Some((*plain).clone()))]
             }
             // The history lacks one of the tables before the exchange. Fall back to the plain table as it was read from
             // TiKV at this version, if it was.
             None => {
-                let read = |versions: &Versions<Table>| {
+                let read = |versions: &Versions<PackedTable>| {
                     versions.get(&job.version).is_some_and(|version| version.value.is_some())
                 };
                 let others =
@@ -91,15 +90,14 @@ impl SchemaHistory {
             .filter(|(version, v)| **version < job.version && v.value.is_none())
             .map(|(version, _)| *version);
         let Some(dropped) = dropped.max() else { return Vec::new() };
-        let tables: Vec<(TableId, Arc<Table>)> = self
-            .tables
-            .keys()
-            .filter_map(|id| Some((*id, self.table_before(*id, dropped)?)))
-            .filter(|(_, (parent_id, _))| *parent_id == job.schema_id)
-            .map(|(id, (_, table))| (id, table))
-            .collect();
+        let before = SchemaVersion(dropped.0.saturating_sub(1));
+        let was_inside = |id: &&TableId| {
+            self.table_entry_at(**id, before).is_some_and(|entry| entry.parent_id == job.schema_id)
+        };
+        let ids = self.tables.keys().filter(was_inside);
+        let tables: Vec<_> = ids.filter_map(|id| Some((*id, self.table_at(*id, before)?))).collect();
         let put = |(id, table): (TableId, Arc<Table>)| {
-            self.put_derived(id, job.version, job.schema_id, Some((*table).clone()))
+            self.put_derived(id, job, job.schema_id, Some((*table).clone()))
         };
         tables.into_iter().map(put).collect()
     }
@@ -158,15 +156,14 @@ impl SchemaHistory {
     /// CREATE OR REPLACE VIEW: marks the old view as dropped, because the new view has another id.
     fn derive_replaced_view(&mut self, job: &Job) -> Vec<TableId> {
         let Some(view) = self.table_at(TableId(job.table_id), job.version) else { return Vec::new() };
-        let old = self.tables.keys().copied().find(|id| {
-            let before = self.table_before(*id, job.version);
-            *id != view.id
-                && before.is_some_and(|(parent_id, t)| {
-                    parent_id == job.schema_id
-                        && t.kind == TableKind::View
-                        && t.name.eq_ignore_ascii_case(&view.name)
-                })
+        let namesakes = self.views.get(&view.name.to_ascii_lowercase()).into_iter().flatten();
+        let old = namesakes.copied().filter(|id| *id != view.id).find(|id| {
+            self.table_entry_at(*id, SchemaVersion(job.version.0.saturating_sub(1))).is_some_and(|before| {
+                let is_named =
+                    |t: &PackedTable| t.kind == TableKind::View && t.name.eq_ignore_ascii_case(&view.name);
+                before.parent_id == job.schema_id && before.value.as_deref().is_some_and(is_named)
+            })
         });
-        old.map(|id| self.put_derived(id, job.version, job.schema_id, None)).into_iter().collect()
+        old.map(|id| self.put_derived(id, job, job.schema_id, None)).into_iter().collect()
     }
 }

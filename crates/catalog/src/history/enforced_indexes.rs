@@ -63,6 +63,10 @@ impl EnforcedHistory {
         });
     }
 
+    pub(super) fn has_steps(&self, id: TableId) -> bool {
+        self.0.contains_key(&id)
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

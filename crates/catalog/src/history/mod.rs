@@ -1,5 +1,6 @@
 //! Holds all known versions of databases, tables and DDL jobs.
 
+mod compare;
 mod derive;
 mod early_jobs;
 mod enforced_indexes;
@@ -8,10 +9,12 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use binlog_proto::store::{ObjectKind, SchemaObject};
-use binlog_types::{CommitTs, JobId, SchemaVersion, TableId};
-use bytes::Bytes;
+use binlog_types::{JobId, SchemaVersion, TableId};
 
-use crate::meta::{Job, job_type, parse_database, parse_table, partition_ids};
+use self::compare::{SameContent, may_name_another_database};
+pub use self::compare::{object_key, precedes_start, same_object};
+use crate::meta::{Job, job_type, parse_database, partition_ids};
+use crate::packed::{PackedTable, unpack_json};
 use crate::{Database, Error, Table};
 use enforced_indexes::EnforcedHistory;
 
@@ -32,8 +35,12 @@ pub(crate) type Versions<T> = BTreeMap<SchemaVersion, Version<T>>;
 #[derive(Debug, Default)]
 pub struct SchemaHistory {
     databases: HashMap<i64, Versions<Database>>,
-    tables: HashMap<TableId, Versions<Table>>,
+    tables: HashMap<TableId, Versions<PackedTable>>,
     jobs: HashMap<JobId, Arc<Job>>,
+    /// The ids of the views, by each of their names in lower case.
+    views: HashMap<String, BTreeSet<TableId>>,
+    /// The jobs that have brought dropped tables back.
+    recoveries: Vec<Arc<Job>>,
     /// Jobs that cannot be parsed, and why. This is an error only if the stream contains the job's DDL.
     unreadable: HashMap<JobId, String>,
     /// Jobs that changed tables without including their definitions, and that `derive` has not processed yet.
@@ -64,7 +71,11 @@ impl SchemaHistory {
                     .map_err(|()| conflict("database", &object))
             }
             ObjectKind::Table => {
-                let value = if object.dropped { None } else { Some(parse_table(&object.json, version)?) };
+                let value =
+                    if object.dropped { None } else { Some(PackedTable::parse(&object.json, version)?) };
+                if let Some(view) = value.as_ref().filter(|table| table.kind == crate::TableKind::View) {
+                    self.views.entry(view.name.to_ascii_lowercase()).or_default().insert(TableId(object.id));
+                }
                 let mut new = new_version(value, &object);
                 let versions = self.tables.entry(TableId(object.id)).or_default();
                 if let Some(known) = versions.get(&version).filter(|known| known.parent_id != 0)
@@ -86,7 +97,7 @@ impl SchemaHistory {
     }
 
     fn insert_job(&mut self, object: &SchemaObject) -> Result<(), Error> {
-        let (job, objects) = match Job::parse_with_objects(&object.json) {
+        let (job, objects) = match Job::parse_with_objects(&unpack_json(&object.json)) {
             Ok(parsed) => parsed,
             Err(error) => {
                 tracing::warn!(job = object.id, %error, "cannot parse a DDL job of the schema history");
@@ -111,9 +122,12 @@ impl SchemaHistory {
         }
         let job = Arc::new(job);
         self.jobs.insert(JobId(job.id), Arc::clone(&job));
+        if job.effective && matches!(job.job_type, job_type::RECOVER_TABLE | job_type::RECOVER_SCHEMA) {
+            self.recoveries.push(Arc::clone(&job));
+        }
         if needs_history(&job) {
-            self.jobs_to_derive.push(job);
-            self.jobs_to_derive.sort_by_key(|job| job.version);
+            let at = self.jobs_to_derive.partition_point(|earlier| earlier.version <= job.version);
+            self.jobs_to_derive.insert(at, job);
         }
         Ok(())
     }
@@ -131,7 +145,7 @@ impl SchemaHistory {
 
     /// The newest version of a table at or below `version`; `None` if unknown or dropped.
     pub fn table_at(&self, id: TableId, version: SchemaVersion) -> Option<Arc<Table>> {
-        newest(self.tables.get(&id)?, version)?.value.clone()
+        Some(newest(self.tables.get(&id)?, version)?.value.as_ref()?.unpack())
     }
 
     /// The TSOs at which the table's name, database or key changed; 0 for an unknown time. Excludes the table's
@@ -146,7 +160,7 @@ impl SchemaHistory {
         let mut previous = None;
         for version in self.tables.get(&id).into_iter().flat_map(BTreeMap::values) {
             let Some(table) = &version.value else { continue };
-            let next = (identity(table), version.parent_id);
+            let next = (identity(&table.unpack()), version.parent_id);
             if previous.as_ref().is_some_and(|previous| *previous != next) {
                 changes.push(version.finished_ts);
             }
@@ -164,10 +178,7 @@ impl SchemaHistory {
     /// The tables that RECOVER TABLE, FLASHBACK TABLE or FLASHBACK DATABASE restored, with the schema version
     /// of the restore. Restored tables keep their ids.
     pub fn recovered_tables(&self) -> impl Iterator<Item = (TableId, SchemaVersion)> {
-        let recovers = |job: &&Arc<Job>| {
-            job.effective && matches!(job.job_type, job_type::RECOVER_TABLE | job_type::RECOVER_SCHEMA)
-        };
-        self.jobs.values().filter(recovers).flat_map(|job| {
+        self.recoveries.iter().flat_map(|job| {
             let described = job.changed_objects.iter();
             let tables =
                 described.filter(|o| o.kind == ObjectKind::Table && !o.dropped).map(|o| TableId(o.id));
@@ -190,9 +201,9 @@ impl SchemaHistory {
             let Some(table) = &version.value else { continue };
             let mut of = databases(version.parent_id).map(|database| database.name.clone()).peekable();
             if of.peek().is_none() {
-                names.insert((String::new(), table.name.clone()));
+                names.insert((String::new(), table.name.to_string()));
             }
-            names.extend(of.map(|database| (database, table.name.clone())));
+            names.extend(of.map(|database| (database, table.name.to_string())));
         }
         names
     }
@@ -231,6 +242,11 @@ impl SchemaHistory {
         let tables = &self.tables;
         self.enforced.forget(below, |id| tables.contains_key(&id));
         let old = |job: &Job| job.version <= below;
+        self.recoveries.retain(|job| !old(job));
+        self.views.retain(|_, ids| {
+            ids.retain(|id| tables.contains_key(id));
+            !ids.is_empty()
+        });
         self.early_jobs.retain(|_, jobs| {
             jobs.retain(|early| !old(&early.job));
             !jobs.is_empty()
@@ -256,7 +272,11 @@ impl SchemaHistory {
     pub(crate) fn had_rows_under(&self, id: i64) -> bool {
         let mut tables = self.tables.values().flat_map(BTreeMap::values).filter_map(|v| v.value.as_ref());
         self.tables.contains_key(&TableId(id))
-            || tables.any(|table| table.partitioned && partition_ids(&table.json).contains(&id))
+            || tables.any(|table| table.partitioned && partition_ids(&table.unpack().json).contains(&id))
+    }
+
+    pub(crate) fn had_index_drops(&self, id: TableId) -> bool {
+        self.enforced.has_steps(id)
     }
 
     pub(crate) fn has_running_drops(&self) -> bool {
@@ -274,16 +294,17 @@ impl SchemaHistory {
     /// other version.
     pub(crate) fn table_near(&self, id: TableId, version: SchemaVersion) -> Option<Arc<Table>> {
         let versions = self.tables.get(&id)?;
-        match newest(versions, version) {
+        let table = match newest(versions, version) {
             Some(found) => found.value.clone().or_else(|| last_alive(versions, version)),
             None => versions.values().find_map(|v| v.value.clone()),
-        }
+        };
+        Some(table?.unpack())
     }
 
     /// The newest version of a table below `version`, with its database; `None` if unknown or dropped.
     pub(crate) fn table_before(&self, id: TableId, version: SchemaVersion) -> Option<(i64, Arc<Table>)> {
         let found = newest(self.tables.get(&id)?, SchemaVersion(version.0.saturating_sub(1)))?;
-        Some((found.parent_id, found.value.clone()?))
+        Some((found.parent_id, found.value.as_ref()?.unpack()))
     }
 
     pub(crate) fn database_before(&self, id: i64, version: SchemaVersion) -> Option<Arc<Database>> {
@@ -296,20 +317,36 @@ impl SchemaHistory {
     }
 
     /// The table's version that starts exactly at `version`.
-    pub(crate) fn table_version(&self, id: TableId, version: SchemaVersion) -> Option<&Version<Table>> {
+    pub(crate) fn table_version(&self, id: TableId, version: SchemaVersion) -> Option<&Version<PackedTable>> {
         self.tables.get(&id)?.get(&version)
     }
 
     /// The table's newest entry at or below `version`. The entry may mark a drop.
-    pub(crate) fn table_entry_at(&self, id: TableId, version: SchemaVersion) -> Option<&Version<Table>> {
+    pub(crate) fn table_entry_at(
+        &self,
+        id: TableId,
+        version: SchemaVersion,
+    ) -> Option<&Version<PackedTable>> {
         newest(self.tables.get(&id)?, version)
+    }
+
+    pub(crate) fn has_database(&self, id: i64) -> bool {
+        self.databases.contains_key(&id)
+    }
+
+    pub(crate) fn versions_of(&self, id: TableId) -> Option<&Versions<PackedTable>> {
+        self.tables.get(&id)
+    }
+
+    pub(crate) fn table_count(&self) -> usize {
+        self.tables.len()
     }
 
     pub(crate) fn databases(&self) -> impl Iterator<Item = (i64, &Versions<Database>)> {
         self.databases.iter().map(|(id, versions)| (*id, versions))
     }
 
-    pub(crate) fn tables(&self) -> impl Iterator<Item = (TableId, &Versions<Table>)> {
+    pub(crate) fn tables(&self) -> impl Iterator<Item = (TableId, &Versions<PackedTable>)> {
         self.tables.iter().map(|(id, versions)| (*id, versions))
     }
 
@@ -317,67 +354,6 @@ impl SchemaHistory {
     pub(crate) fn derived(&self, job: JobId) -> &[TableId] {
         self.derived.get(&job).map_or(&[], Vec::as_slice)
     }
-}
-
-/// A key for deduplicating schema objects. For enforced indexes, the key includes the JSON: pumps read them during a
-/// DDL and may see different sets, all of which must be kept.
-pub fn object_key(object: &SchemaObject) -> (i64, i32, i64, Bytes) {
-    let is_step = object.kind == ObjectKind::EnforcedIndexes as i32;
-    let json = if is_step { object.json.clone() } else { Bytes::new() };
-    (object.schema_version, object.kind, object.id, json)
-}
-
-/// Whether two copies of the same version of an object agree.
-///
-/// A table in a DDL job and the same table in TiKV differ in timestamps and counters. A job may also lack the
-/// table's database. Such differences are ignored.
-pub fn same_object(a: &SchemaObject, b: &SchemaObject) -> bool {
-    let of = |o: &SchemaObject| (o.kind, o.id, o.schema_version, o.dropped);
-    let is_excused = || {
-        let table = parse_table(&a.json, SchemaVersion(a.schema_version));
-        a.kind() == ObjectKind::Table && table.is_ok_and(|table| may_name_another_database(&table))
-    };
-    if of(a) != of(b) || (a.parent_id != b.parent_id && a.parent_id != 0 && b.parent_id != 0 && !is_excused())
-    {
-        return false;
-    }
-    if a.dropped || a.json == b.json {
-        return true;
-    }
-    let version = SchemaVersion(a.schema_version);
-    match a.kind() {
-        ObjectKind::Table => match (parse_table(&a.json, version), parse_table(&b.json, version)) {
-            (Ok(a), Ok(b)) => a.has_same_content(&b),
-            _ => false,
-        },
-        ObjectKind::Database => match (parse_database(&a.json, version), parse_database(&b.json, version)) {
-            (Ok(a), Ok(b)) => a.has_same_content(&b),
-            _ => false,
-        },
-        ObjectKind::Job => match (Job::parse(&a.json), Job::parse(&b.json)) {
-            (Ok(a), Ok(b)) => a.has_same_content(&b),
-            _ => false,
-        },
-        ObjectKind::EnforcedIndexes => true,
-        ObjectKind::Unspecified => false,
-    }
-}
-
-/// Whether this version of an object predates a reader's start; false if unknown. The start is schema version
-/// `version`, or `ts` if `ts` is not 0. The reader needs only the newest such version of each object.
-pub fn precedes_start(object: &SchemaObject, version: SchemaVersion, ts: CommitTs) -> bool {
-    // A cancelled job has no version, so only its `finished_ts` counts. For other objects, version 0 means a
-    // snapshot from before the first version.
-    let versioned = object.schema_version > 0 || object.kind != ObjectKind::Job as i32;
-    let snapshot = object.schema_version == 0 && ts > CommitTs::ZERO;
-    (versioned && (object.schema_version <= version.0 || snapshot))
-        || (object.finished_ts != 0 && object.finished_ts <= ts.raw())
-}
-
-/// Whether a stored copy of this table may name a wrong database. The job of an EXCHANGE PARTITION has the partitioned
-/// table, but the database of the other one.
-fn may_name_another_database(table: &Table) -> bool {
-    table.partitioned && table.version > SchemaVersion(0)
 }
 
 fn newest<T>(versions: &Versions<T>, version: SchemaVersion) -> Option<&Version<T>> {
@@ -394,29 +370,6 @@ fn new_version<T>(value: Option<T>, object: &SchemaObject) -> Version<T> {
 
 fn conflict(kind: &'static str, object: &SchemaObject) -> Error {
     Error::Conflict { kind, id: object.id, version: object.schema_version }
-}
-
-/// Compares only the fields that this program uses. The rest of the JSON, such as counters, may differ.
-trait SameContent {
-    fn has_same_content(&self, other: &Self) -> bool;
-}
-
-impl SameContent for Database {
-    fn has_same_content(&self, other: &Self) -> bool {
-        self == other
-    }
-}
-
-impl SameContent for Job {
-    fn has_same_content(&self, other: &Self) -> bool {
-        (self.job_type, self.version, self.effective) == (other.job_type, other.version, other.effective)
-    }
-}
-
-impl SameContent for Table {
-    fn has_same_content(&self, other: &Self) -> bool {
-        self.json == other.json || *self == Table { json: self.json.clone(), ..other.clone() }
-    }
 }
 
 /// Adds a version of an object.

@@ -105,7 +105,7 @@ pub(super) fn apply(
         let Some(Version { value, parent_id, .. }) = history.table_version(id, job.version) else { continue };
         let after = value.clone().map(|table| {
             state.put_table(*parent_id, Arc::clone(&table));
-            state.table_ref(*parent_id, table)
+            state.table_ref(*parent_id, table.unpack())
         });
         if after.is_none() {
             state.drop_table(id, RemovedTable::Dropped);
@@ -140,7 +140,7 @@ fn check_exchange(
 ) -> Result<(), String> {
     let after = |id: &TableId| {
         let version = history.table_version(*id, job.version)?;
-        Some(state.table_ref(version.parent_id, version.value.clone()?))
+        Some(state.table_ref(version.parent_id, version.value.as_ref()?.unpack()))
     };
     let tables: Vec<TableRef> = ids.iter().filter_map(after).collect();
     if tables.len() >= 2 || tables.iter().all(|table| !wanted(table)) {

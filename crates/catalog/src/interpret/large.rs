@@ -87,6 +87,13 @@ struct ChangeKinds {
     packed: u64,
 }
 
+impl LargeTransaction {
+    /// The ids of the tables whose rows are not decoded yet.
+    pub fn table_ids(&self) -> Vec<TableId> {
+        self.tables.as_slice().iter().map(|rows| TableId(rows.table)).collect()
+    }
+}
+
 impl Interpreter {
     /// Starts decoding a record whose payload is too large for memory. Read all its chunks before the next
     /// call of [`Interpreter::interpret`].

@@ -11,6 +11,7 @@ mod early_index_drop;
 mod large;
 mod lost_rows;
 mod notices;
+mod partial_history;
 mod partition_writes;
 mod payload;
 mod plans;
@@ -37,6 +38,7 @@ use state::{RemovedTable, State};
 use table_selection::TableSelection;
 
 pub use large::{InterpretedLarge, LargeTransaction};
+pub use partial_history::Omitted;
 pub use payload::PayloadReader;
 pub use remarks::{Remarks, SequenceValue, doubt_about};
 
@@ -111,7 +113,7 @@ const DELETE_ONLY: i32 = 1;
 
 /// How many schema versions to keep behind the current one. A row's schema version may lag by up to this many.
 const HISTORY_BEHIND: i64 = 1024;
-/// Delete old schema versions after this many DDLs.
+/// Delete old schema versions after this many DDLs. That visits all tables, so it happens less often if there are many.
 const FORGET_EVERY: usize = 256;
 
 /// Interprets the records of a stream, and tracks the schema at its position.
@@ -136,6 +138,7 @@ pub struct Interpreter {
     early: EarlyDdls,
     partition_writes: PartitionWrites,
     remarks: Remarks,
+    omitted: Omitted,
 }
 
 impl Interpreter {
@@ -157,6 +160,7 @@ impl Interpreter {
             early: EarlyDdls::default(),
             partition_writes: PartitionWrites::default(),
             remarks: Remarks::default(),
+            omitted: Omitted::default(),
         }
     }
 
@@ -272,6 +276,9 @@ impl Interpreter {
                 let reason = reason.to_owned();
                 return self.handle_unreadable_job(commit_ts, id, &query, &reason);
             }
+            None if self.omitted.has_job(id.0) => {
+                return Ok(Interpreted::no_effect("a table that is not selected"));
+            }
             None => return Ok(Interpreted::NeedJob(id)),
         };
         if body.ddl_schema_state == DELETE_ONLY {
@@ -370,13 +377,13 @@ impl Interpreter {
     /// Deletes old schema versions from time to time, so that memory does not grow with the number of DDLs.
     fn forget_old_versions(&mut self) {
         self.ddls_since_forget += 1;
-        if self.ddls_since_forget < FORGET_EVERY {
+        if self.ddls_since_forget < FORGET_EVERY.max(self.history.table_count() / 16) {
             return;
         }
         self.ddls_since_forget = 0;
         let Some(state) = &self.state else { return };
         self.history.forget(SchemaVersion(state.version.0 - HISTORY_BEHIND));
-        let keep = |id| state.table(id).is_some() || state.removed(id) != Some(RemovedTable::Dropped);
+        let keep = |id| state.removed(id) != Some(RemovedTable::Dropped);
         self.plans.retain(keep);
         self.selection.retain(keep);
     }

@@ -41,7 +41,7 @@ impl Interpreter {
         for id in notice
             .unknown_tables
             .into_iter()
-            .filter(|id| !self.history.had_rows_under(*id))
+            .filter(|id| !self.omitted.has_table(*id) && !self.history.had_rows_under(*id))
             .collect::<Vec<_>>()
         {
             let reason = format!("the capture got rows of the table id {id}, which no DDL has created");

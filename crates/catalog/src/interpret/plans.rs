@@ -30,6 +30,7 @@ impl Plans {
         target: &Arc<Table>,
         history: &SchemaHistory,
     ) -> Result<Arc<Plan>, Error> {
+        crate::packed::limit_cache(&mut self.by_table);
         let plans = self.by_table.entry(id).or_default();
         let known = plans.iter().find(|p| Arc::ptr_eq(&p.source, &source) && Arc::ptr_eq(&p.target, target));
         if let Some(plan) = known {

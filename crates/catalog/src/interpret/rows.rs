@@ -43,7 +43,7 @@ impl Interpreter {
         rows: u64,
     ) -> Result<Option<(TableRef, Arc<Plan>)>, Error> {
         let Some(table) = self.current_table(commit_ts, id, version)? else {
-            if id.0 <= MAX_GLOBAL_ID {
+            if id.0 <= MAX_GLOBAL_ID && !self.omitted.has_table(id.0) {
                 self.skipped_rows += rows;
                 tracing::warn!(table_id = %id, %commit_ts, rows, "skipped rows that were committed after their table was dropped or truncated");
             }
@@ -77,7 +77,7 @@ impl Interpreter {
         match state.removed(id) {
             Some(RemovedTable::Renumbered(new)) => return Ok(state.table(new)),
             Some(RemovedTable::Dropped) => return Ok(None),
-            None if id.0 > MAX_GLOBAL_ID => return Ok(None),
+            None if id.0 > MAX_GLOBAL_ID || self.omitted.has_table(id.0) => return Ok(None),
             None => {}
         }
         // No DDL of the stream has created this table. Use its definition from the schema history.
@@ -85,7 +85,7 @@ impl Interpreter {
         let Some((parent_id, table)) = entry.and_then(|v| Some((v.parent_id, v.value.clone()?))) else {
             return Err(Error::UnknownTable { commit_ts, table: id, version });
         };
-        tracing::info!(table_id = %id, name = table.name, %version, %commit_ts, "using the schema history's definition of a table that no DDL of the stream has created");
+        tracing::info!(table_id = %id, name = &*table.name, %version, %commit_ts, "using the schema history's definition of a table that no DDL of the stream has created");
         state.put_table(parent_id, table);
         Ok(state.table(id))
     }

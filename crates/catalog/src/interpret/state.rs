@@ -1,6 +1,7 @@
 //! The schema at one position of the stream.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
 use binlog_types::{CommitTs, SchemaVersion, TableId};
@@ -8,6 +9,7 @@ use binlog_types::{CommitTs, SchemaVersion, TableId};
 use crate::filter::SYSTEM_SCHEMAS;
 use crate::history::Versions;
 use crate::meta::MAX_GLOBAL_ID;
+use crate::packed::PackedTable;
 use crate::{Database, SchemaHistory, Table, TableRef};
 
 /// Where to apply rows that carry the id of a removed table.
@@ -23,7 +25,10 @@ pub(super) enum RemovedTable {
 pub(super) struct State {
     pub(super) version: SchemaVersion,
     databases: HashMap<i64, (Arc<Database>, Arc<str>)>,
-    tables: HashMap<TableId, (i64, Arc<Table>)>,
+    tables: HashMap<TableId, (i64, Arc<PackedTable>)>,
+    /// The tables by their database, and by [`name_hash`].
+    by_database: BTreeSet<(i64, TableId)>,
+    by_name: BTreeSet<(i64, TableId)>,
     removed: HashMap<TableId, RemovedTable>,
     /// Tables that had an index drop in progress when the stream started, with the schema version of the drop's last
     /// step. Whether the destination has dropped the index is unknown.
@@ -58,34 +63,37 @@ impl State {
             }
         }
         // TiDB creates the database `mysql` without a DDL job.
-        if !history.databases().any(|(id, _)| id == 1) {
+        if !history.has_database(1) {
             state.put_database(Arc::new(Database { id: 1, name: "mysql".into(), ..Database::default() }));
         }
-        for (id, versions) in history.tables() {
-            match newest(versions, &applies) {
-                Some((at, Some(table), parent_id)) => {
-                    state.version = state.version.max(at);
-                    let dropped = history.databases().any(|(db, _)| db == parent_id)
-                        && !state.databases.contains_key(&parent_id);
-                    if dropped {
-                        state.removed.insert(id, RemovedTable::Dropped);
-                    } else {
-                        state.put_table(parent_id, table);
-                    }
-                }
-                Some((at, None, _)) => {
-                    state.version = state.version.max(at);
-                    state.removed.insert(id, RemovedTable::Dropped);
-                }
-                None => {}
-            }
-        }
-        for (id, (_, table)) in &state.tables {
-            if let Some((step, _)) = history.unenforced(table, &applies) {
-                state.unconfirmed_drop.insert(*id, step);
-            }
+        for (id, _) in history.tables() {
+            state.add_table(history, id, &applies);
         }
         state
+    }
+
+    /// Adds the newest version of a table for which `applies(version, finished_ts)` is true.
+    pub(super) fn add_table(
+        &mut self,
+        history: &SchemaHistory,
+        id: TableId,
+        applies: impl Fn(SchemaVersion, u64) -> bool,
+    ) {
+        let Some((at, table, parent_id)) = history.versions_of(id).and_then(|all| newest(all, &applies))
+        else {
+            return;
+        };
+        self.version = self.version.max(at);
+        let has_lost_database = history.has_database(parent_id) && !self.databases.contains_key(&parent_id);
+        let Some(table) = table.filter(|_| !has_lost_database) else {
+            return self.drop_table(id, RemovedTable::Dropped);
+        };
+        if history.had_index_drops(id)
+            && let Some((step, _)) = history.unenforced(&table.unpack(), &applies)
+        {
+            self.unconfirmed_drop.insert(id, step);
+        }
+        self.put_table(parent_id, table);
     }
 
     pub(super) fn put_database(&mut self, database: Arc<Database>) {
@@ -101,26 +109,40 @@ impl State {
         self.databases.remove(&id);
     }
 
-    pub(super) fn put_table(&mut self, parent_id: i64, table: Arc<Table>) {
+    pub(super) fn put_table(&mut self, parent_id: i64, table: Arc<PackedTable>) {
+        self.remove_table(table.id);
         self.removed.remove(&table.id);
+        self.by_database.insert((parent_id, table.id));
+        self.by_name.insert((name_hash(&table.name), table.id));
         self.tables.insert(table.id, (parent_id, table));
+    }
+
+    fn remove_table(&mut self, id: TableId) {
+        if let Some((parent_id, table)) = self.tables.remove(&id) {
+            self.by_database.remove(&(parent_id, id));
+            self.by_name.remove(&(name_hash(&table.name), id));
+        }
+    }
+
+    fn look_up<'a>(
+        &'a self,
+        index: &'a BTreeSet<(i64, TableId)>,
+        key: i64,
+    ) -> impl Iterator<Item = TableRef> + use<'a> {
+        index.range((key, TableId(i64::MIN))..=(key, TableId(i64::MAX))).filter_map(|(_, id)| self.table(*id))
     }
 
     /// Gives a table that the state has a new definition.
     pub(super) fn replace_table(&mut self, table: Arc<Table>) {
-        if let Some((_, known)) = self.tables.get_mut(&table.id) {
-            *known = table;
+        if let Some((parent_id, _)) = self.tables.get(&table.id) {
+            self.put_table(*parent_id, PackedTable::whole(table));
         }
     }
 
     /// The tables with this name, in all databases.
     pub(super) fn tables_named<'a>(&'a self, name: &str) -> impl Iterator<Item = TableRef> + use<'a> {
-        let name = name.to_lowercase();
-        let named = self
-            .tables
-            .values()
-            .filter(move |(_, table)| table.name.chars().flat_map(char::to_lowercase).eq(name.chars()));
-        named.map(|(parent_id, table)| self.table_ref(*parent_id, Arc::clone(table)))
+        let (hash, name) = (name_hash(name), name.to_lowercase());
+        self.look_up(&self.by_name, hash).filter(move |found| found.table.name.to_lowercase() == name)
     }
 
     /// The last step of an index drop that was running on the table when the stream started.
@@ -138,12 +160,12 @@ impl State {
         self.unconfirmed_drop.remove(&id);
         self.version = self.version.max(step);
         let (_, table) = self.tables.get_mut(&id)?;
-        *table = Arc::new(table.without_indexes(indexes, step));
+        *table = PackedTable::whole(Arc::new(table.unpack().without_indexes(indexes, step)));
         self.table(id)
     }
 
     pub(super) fn drop_table(&mut self, id: TableId, removed: RemovedTable) {
-        self.tables.remove(&id);
+        self.remove_table(id);
         self.removed.insert(id, removed);
     }
 
@@ -153,13 +175,11 @@ impl State {
 
     pub(super) fn table(&self, id: TableId) -> Option<TableRef> {
         let (parent_id, table) = self.tables.get(&id)?;
-        Some(self.table_ref(*parent_id, Arc::clone(table)))
+        Some(self.table_ref(*parent_id, table.unpack()))
     }
 
     pub(super) fn tables_of(&self, database: i64) -> Vec<TableRef> {
-        let tables = self.tables.values().filter(|(parent_id, _)| *parent_id == database);
-        let mut tables: Vec<TableRef> =
-            tables.map(|(parent_id, t)| self.table_ref(*parent_id, Arc::clone(t))).collect();
+        let mut tables: Vec<TableRef> = self.look_up(&self.by_database, database).collect();
         tables.sort_by(|a, b| a.table.name.cmp(&b.table.name));
         tables
     }
@@ -171,7 +191,7 @@ impl State {
 
     pub(super) fn user_tables(&self) -> Vec<TableRef> {
         let tables =
-            self.tables.values().map(|(parent_id, table)| self.table_ref(*parent_id, Arc::clone(table)));
+            self.tables.values().map(|(parent_id, table)| self.table_ref(*parent_id, table.unpack()));
         let mut tables: Vec<TableRef> = tables
             .filter(|t| {
                 t.table.id.0 <= MAX_GLOBAL_ID
@@ -181,6 +201,12 @@ impl State {
         tables.sort_by(|a, b| (&a.schema, &a.table.name).cmp(&(&b.schema, &b.table.name)));
         tables
     }
+}
+
+fn name_hash(name: &str) -> i64 {
+    let mut hasher = DefaultHasher::new();
+    name.to_lowercase().hash(&mut hasher);
+    hasher.finish().cast_signed()
 }
 
 type NewestVersion<T> = (SchemaVersion, Option<Arc<T>>, i64);

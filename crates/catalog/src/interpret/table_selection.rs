@@ -36,6 +36,7 @@ impl TableSelection {
             _ => {
                 let wanted = predicate(&table.schema, &table.table.name);
                 let entry = (Arc::clone(&table.schema), Arc::clone(&table.table), wanted);
+                crate::packed::limit_cache(&mut self.known);
                 self.known.insert(table.table.id, entry);
                 wanted
             }

@@ -99,6 +99,7 @@ impl Encoder {
         let mut row_bytes = 0;
         for changes in changes.chunk_by(|a, b| is_same(&a.table, &b.table)) {
             let Some(RowChange { table, .. }) = changes.first() else { continue };
+            binlog_catalog::packed::limit_cache(&mut self.layouts);
             let layout = match self.layouts.entry(table.table.id) {
                 Entry::Occupied(known) if is_same(&known.get().table, table) => known.into_mut(),
                 entry => {

@@ -58,6 +58,7 @@ impl Encoder {
     fn table(&mut self, changes: &[RowChange]) -> Option<message::Table> {
         let table = &changes.first()?.table;
         let describe = || (table.clone(), table::encode(table));
+        binlog_catalog::packed::limit_cache(&mut self.tables);
         let known = self.tables.entry(table.table.id).or_insert_with(describe);
         if !is_same(&known.0, table) {
             *known = describe();

@@ -357,6 +357,10 @@ impl MySqlSink {
             run_comment: &self.run_comment,
             gets_net_changes: self.options.late_rows,
         };
+        if self.known_definitions.len() > binlog_catalog::packed::MAX_CACHED_TABLES {
+            self.known_definitions.clear();
+            jobs.push((Job::Fence, Claim::Everything));
+        }
         let first_job = jobs.len();
         for table in &batch.keyed {
             if let Some((name, definition)) = name_and_definition(table)

@@ -55,6 +55,7 @@ impl RowEvents {
         let mut progress = RowProgress { record, applied_changes: transaction.chunk.before };
         for changes in transaction.changes.chunk_by(|a, b| is_same(&a.table, &b.table)) {
             let Some(RowChange { table, .. }) = changes.first() else { continue };
+            binlog_catalog::packed::limit_cache(&mut self.tables);
             let mapped =
                 self.tables.entry(table.table.id).or_insert_with(|| MappedTable::new(dialect, table));
             if !is_same(&mapped.layout.table, table) {

@@ -66,6 +66,8 @@ pub(crate) struct DestinationColumns {
     /// The sink reads a table's definition only after the events up to this ticket are applied (see [`crate::Ticket`]).
     readable_after: u64,
     last_ddl_ticket: u64,
+    /// How many tables were read since all were forgotten.
+    read_count: usize,
     /// See [`crate::SinkOptions::skip_missing_columns`].
     skip_missing_columns: bool,
 }
@@ -91,6 +93,7 @@ impl DestinationColumns {
     /// Forgets all tables. The sink reads each one again before its next event, after all submitted DDLs are done.
     pub(crate) fn forget_all(&mut self) {
         self.tables_by_schema.clear();
+        self.read_count = 0;
         self.readable_after = self.last_ddl_ticket;
     }
 
@@ -101,6 +104,9 @@ impl DestinationColumns {
         pipeline: &Pipeline,
         events: &[Event],
     ) -> Result<(), Error> {
+        if self.read_count > 5 * binlog_catalog::packed::MAX_CACHED_TABLES {
+            self.forget_all();
+        }
         for event in events {
             match event {
                 Event::Transaction(txn) => {
@@ -162,6 +168,7 @@ impl DestinationColumns {
         }
         pipeline.wait_for(self.readable_after).await;
         let columns = read_columns(connection, table, self.skip_missing_columns).await?;
+        self.read_count += 1;
         self.insert(table, columns);
         Ok(())
     }
