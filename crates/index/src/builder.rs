@@ -202,6 +202,7 @@ impl FileBuilder {
         let changes = history.identity_changes(table.table.id).into_iter();
         let changed_at = changes.map(|ts| CommitTs::new(ts).ts().physical()).collect();
         let known = Arc::new(KnownTable { number, key_columns, is_system, changed_at, table: table.clone() });
+        binlog_catalog::packed::limit_cache(&mut self.known_tables);
         self.known_tables.insert(address, Arc::clone(&known));
         known
     }

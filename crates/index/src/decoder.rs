@@ -1,15 +1,18 @@
 //! Decodes records with the schema history of the store.
 
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use binlog_catalog::meta::Job;
+use binlog_catalog::meta::{Job, objects_of_job};
+use binlog_catalog::packed::MAX_CACHED_TABLES;
 use binlog_catalog::{
     Event, Interpreted, InterpretedLarge, Interpreter, PayloadReader as _, SchemaHistory, Start, Transaction,
 };
 use binlog_proto::PrewriteBody;
-use binlog_proto::store::SchemaObject;
+use binlog_proto::binlog::PrewriteValue;
+use binlog_proto::store::{ObjectKind, SchemaObject};
 use binlog_storage::{SchemaEntry, Store};
-use binlog_types::{CommitTs, JobId, SchemaVersion};
+use binlog_types::{CommitTs, JobId, SchemaVersion, TableId};
 use prost::Message as _;
 
 use crate::error::Error;
@@ -19,12 +22,20 @@ use crate::records::{Payload, StoredRecord};
 ///
 /// A DDL's binlog may be in the store of another pump. So the decoder does not wait for DDLs, but uses the
 /// newest schema version of the records that it has decoded.
+///
+/// It reads the definitions of a table when it meets its first row.
 #[derive(Debug)]
 pub(crate) struct Decoder {
     store: Store,
     interpreter: Interpreter,
     /// The version up to which the interpreter has the schema history.
     loaded_version: SchemaVersion,
+    /// The tables that this history includes.
+    loaded_tables: HashSet<TableId>,
+    /// The id of the job that has made each version.
+    jobs: HashMap<i64, i64>,
+    /// The rows that earlier interpreters have skipped.
+    skipped_before: u64,
 }
 
 /// The result of [`Decoder::decode`].
@@ -44,18 +55,25 @@ impl Decoder {
     /// Creates a decoder for the records above `after`.
     pub(crate) fn new(store: Store, after: CommitTs) -> Self {
         let interpreter = Interpreter::new(Start::At(after));
-        Decoder { store, interpreter, loaded_version: SchemaVersion(-1) }
+        Decoder {
+            store,
+            interpreter,
+            loaded_version: SchemaVersion(-1),
+            loaded_tables: HashSet::new(),
+            jobs: HashMap::new(),
+            skipped_before: 0,
+        }
     }
 
     /// The number of rows that were skipped because their table was dropped.
     pub(crate) fn skipped_rows(&self) -> u64 {
-        self.interpreter.skipped_rows()
+        self.skipped_before + self.interpreter.skipped_rows()
     }
 
     /// Returns a DDL job. `None`: the store does not have it yet, or it cannot be read.
-    pub(crate) fn job(&mut self, id: JobId) -> Result<Option<Arc<Job>>, Error> {
-        self.load_schema()?;
-        Ok(self.interpreter.history().job(id).and_then(Result::ok))
+    pub(crate) fn job(&self, id: JobId) -> Result<Option<Job>, Error> {
+        let objects = decode_objects(self.store.schema_object(ObjectKind::Job as u8, id.0)?)?;
+        Ok(objects.first().and_then(|object| Job::parse(&object.json).ok()))
     }
 
     /// Loads the schema changes that the store has received since the last load.
@@ -79,6 +97,14 @@ impl Decoder {
         is_stopped: &dyn Fn() -> bool,
         add_rows: &mut dyn FnMut(&Transaction, &SchemaHistory),
     ) -> Result<Decoded, Error> {
+        if self.loaded_tables.len() > MAX_CACHED_TABLES / 2 {
+            let after = record.id.commit_ts.ts().prev().into();
+            *self =
+                Decoder { skipped_before: self.skipped_rows(), ..Decoder::new(self.store.clone(), after) };
+        }
+        if self.loaded_version.0 < 0 {
+            self.load_schema()?;
+        }
         match &record.payload {
             Payload::Memory(bytes) => match PrewriteBody::decode(bytes.clone()) {
                 Ok(body) => self.decode_body(record, &body, add_rows),
@@ -98,6 +124,11 @@ impl Decoder {
             let interpreted = self.interpreter.interpret(record.id.start_ts, record.id.commit_ts, body);
             let has_schema = match interpreted {
                 Ok(Interpreted::Event(Event::Transaction(transaction))) => {
+                    // The job of another table may have brought single versions of a table along.
+                    let tables = transaction.changes.chunk_by(|a, b| a.table.table.id == b.table.table.id);
+                    if self.load_tables(tables.map(|rows| rows[0].table.table.id))? {
+                        continue;
+                    }
                     add_rows(&transaction, self.interpreter.history());
                     return Ok(Decoded::Done);
                 }
@@ -106,6 +137,15 @@ impl Decoder {
                 Ok(Interpreted::NeedVersion(version)) => self.load_versions(version)?,
                 Ok(Interpreted::Event(Event::Ddl(_)) | Interpreted::NeedJob(_)) => {
                     return Ok(Decoded::Undecodable("it is a DDL, but not marked as one".to_owned()));
+                }
+                Err(binlog_catalog::Error::UnknownTable { table, .. })
+                    if !self.loaded_tables.contains(&table) =>
+                {
+                    let value =
+                        body.prewrite_value.clone().and_then(|bytes| PrewriteValue::decode(bytes).ok());
+                    let mutations = value.unwrap_or_default().mutations.into_iter();
+                    self.load_tables(mutations.map(|rows| TableId(rows.table_id)).chain([table]))?;
+                    true
                 }
                 Err(error) => return Ok(Decoded::Undecodable(error.to_string())),
             };
@@ -132,6 +172,11 @@ impl Decoder {
                         return Ok(Decoded::NeedsSchema);
                     }
                 }
+                Err(binlog_catalog::Error::UnknownTable { table, .. })
+                    if !self.loaded_tables.contains(&table) =>
+                {
+                    _ = self.load_tables([table])?
+                }
                 Ok(InterpretedLarge::NoRows) => {
                     let mut bytes = vec![0; payload.len() as usize];
                     if let Err(error) = payload.read_at(0, &mut bytes) {
@@ -145,6 +190,7 @@ impl Decoder {
                 Err(error) => return Ok(Decoded::Undecodable(error.to_string())),
             }
         };
+        self.load_tables(large.table_ids())?;
         loop {
             if is_stopped() {
                 return Ok(Decoded::Stopped);
@@ -164,10 +210,57 @@ impl Decoder {
         if complete < needed {
             return Ok(false);
         }
-        let entries = self.store.schema(self.loaded_version)?;
-        self.interpreter.add_schema_objects(decode_objects(entries)?, complete)?;
+        let (mut databases, mut changed) = (Vec::new(), HashSet::new());
+        for id in self.store.schema_ids(self.loaded_version)? {
+            match ObjectKind::try_from(i32::from(id.kind)) {
+                Ok(ObjectKind::Database) => databases.extend(self.store.schema_entry(id)?),
+                Ok(ObjectKind::Table) => changed.extend(self.loaded_tables.get(&TableId(id.id)).copied()),
+                Ok(ObjectKind::Job) => _ = self.jobs.insert(id.schema_version.0, id.id),
+                _ => {}
+            }
+        }
+        let mut objects = decode_objects(databases)?;
+        for id in changed {
+            objects.extend(self.history_of(id, self.loaded_version)?);
+        }
+        self.interpreter.add_schema_objects(objects, complete)?;
         self.loaded_version = complete;
         Ok(true)
+    }
+
+    /// Returns whether any of the tables was new.
+    fn load_tables(&mut self, ids: impl IntoIterator<Item = TableId>) -> Result<bool, Error> {
+        let count = self.loaded_tables.len();
+        for id in ids {
+            if !self.loaded_tables.contains(&id) {
+                self.interpreter.add_table(id, self.history_of(id, SchemaVersion(-1))?)?;
+                self.loaded_tables.insert(id);
+            }
+        }
+        Ok(self.loaded_tables.len() > count)
+    }
+
+    /// The versions of a table above `after`. After a job on several tables, only that job and their earlier versions
+    /// tell in which database each one is. So these are included.
+    fn history_of(&self, id: TableId, after: SchemaVersion) -> Result<Vec<SchemaObject>, Error> {
+        let stored = |kind: ObjectKind, id| decode_objects(self.store.schema_object(kind as u8, id)?);
+        let mut objects = stored(ObjectKind::Table, id.0)?;
+        let changes = objects.iter().enumerate().filter(|(at, table)| {
+            (*at > 0 || table.parent_id == 0) && !table.dropped && table.schema_version > after.0
+        });
+        let jobs: Vec<i64> =
+            changes.filter_map(|(_, table)| self.jobs.get(&table.schema_version).copied()).collect();
+        objects.retain(|table| table.schema_version > after.0);
+        for job in jobs {
+            let Some(job) = stored(ObjectKind::Job, job)?.pop() else { continue };
+            for other in objects_of_job(&job.json).unwrap_or_default() {
+                if other.kind() == ObjectKind::Table && other.id != id.0 {
+                    objects.extend(stored(ObjectKind::Table, other.id)?);
+                }
+            }
+            objects.push(job);
+        }
+        Ok(objects)
     }
 }
 

@@ -39,5 +39,5 @@ pub use error::Error;
 pub use indexer::{Indexer, Progress};
 pub use scan::{RecordSource, ScanBatch, SelectiveScan};
 pub use selection::{Counting, RowKey, Selection};
-pub use table_names::table_names;
+pub use table_names::{object_name, table_names};
 pub use watcher::AccidentWatcher;

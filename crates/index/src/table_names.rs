@@ -34,16 +34,18 @@ pub fn table_names(store: &Store, id: i64) -> Result<Vec<(String, String)>, Erro
             return Ok(Vec::new());
         }
         for database in databases {
-            let name = |object: &SchemaObject| {
-                serde_json::from_slice::<NamedObject>(&object.json).ok().map(|named| named.name.lower)
-            };
-            match name(&database).zip(name(&table)) {
+            match object_name(&database).zip(object_name(&table)) {
                 Some(name) => names.push(name),
                 None => return Ok(Vec::new()),
             }
         }
     }
     Ok(names)
+}
+
+/// The name of a database or a table, in lower case.
+pub fn object_name(object: &SchemaObject) -> Option<String> {
+    serde_json::from_slice::<NamedObject>(&object.json).ok().map(|named| named.name.lower)
 }
 
 /// Returns all versions of an object, except drop markers.
