@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use binlog_catalog::packed::unpack;
 use binlog_cluster::SchemaSnapshot;
 use binlog_proto::store::{ObjectKind, SchemaObject};
 use binlog_storage::{CaptureWriter, SchemaEntry, Store};
@@ -11,6 +12,9 @@ use prost::Message as _;
 
 use crate::error::Error;
 use crate::recorder::Batch;
+
+/// A snapshot is stored in parts of this size.
+const PART_BYTES: usize = 4 << 20;
 
 /// Stores schema objects and records. All methods block.
 #[derive(Debug)]
@@ -28,9 +32,12 @@ impl BatchWriter {
     pub fn begin(store: Store, snapshot: &SchemaSnapshot) -> Result<Self, Error> {
         let is_first = store.schema_version() == SchemaVersion(0);
         if is_first || snapshot.version > store.schema_version() {
-            // The first snapshot has the version 0, so that it is valid for readers with any checkpoint.
-            let version = if is_first { SchemaVersion(0) } else { snapshot.version };
-            put_schema(&store, &snapshot_objects(&store, snapshot, version)?, snapshot.version)?;
+            // The first snapshot has the version 0, so that it is valid for readers with any checkpoint. After a crash
+            // and a gap, parts of an older one may have taken that version.
+            let is_free = is_first
+                && (store.watermark() == snapshot.ts.into()
+                    || store.schema_ids(SchemaVersion(-1))?.is_empty());
+            put_snapshot(&store, snapshot, if is_free { SchemaVersion(0) } else { snapshot.version })?;
         }
         Ok(BatchWriter { records: store.capture_after(snapshot.ts.into())?, store })
     }
@@ -70,32 +77,33 @@ fn put_schema(store: &Store, objects: &[SchemaObject], complete: SchemaVersion) 
     Ok(store.put_schema(entries, complete)?)
 }
 
-/// Returns the objects that bring the store's schema history to the state of the snapshot.
-fn snapshot_objects(
-    store: &Store,
-    snapshot: &SchemaSnapshot,
-    version: SchemaVersion,
-) -> Result<Vec<SchemaObject>, Error> {
-    let stored = store
-        .schema(SchemaVersion(-1))?
-        .into_iter()
-        .filter_map(|entry| SchemaObject::decode(entry.value).ok());
-    let stored = stored.filter(|object| matches!(object.kind(), ObjectKind::Database | ObjectKind::Table));
-    // The entries are sorted by version, so the newest one of each object remains.
-    let mut newest: BTreeMap<(i32, i64), SchemaObject> =
-        stored.map(|object| ((object.kind, object.id), object)).collect();
-    let mut objects = Vec::new();
-    for object in &snapshot.objects {
-        let is_same =
-            |stored: SchemaObject| stored.json == object.json && stored.parent_id == object.parent_id;
-        if !newest.remove(&(object.kind, object.id)).is_some_and(is_same) {
-            objects.push(object.clone());
+/// Brings the store's schema history to the state of the snapshot. Only the last part raises the store's version.
+fn put_snapshot(store: &Store, snapshot: &SchemaSnapshot, version: SchemaVersion) -> Result<(), Error> {
+    let ids = store.schema_ids(SchemaVersion(-1))?.into_iter();
+    let ids = ids.filter(|id| id.kind == ObjectKind::Database as u8 || id.kind == ObjectKind::Table as u8);
+    // The ids are sorted by version, so the newest one of each object remains.
+    let mut newest: BTreeMap<_, _> = ids.map(|id| ((i32::from(id.kind), id.id), id)).collect();
+    let read =
+        |id| Ok::<_, Error>(store.schema_entry(id)?.and_then(|entry| SchemaObject::decode(entry.value).ok()));
+    let stamped =
+        |object| SchemaObject { schema_version: version.0, finished_ts: snapshot.ts.raw(), ..object };
+    let (mut part, mut bytes) = (Vec::new(), 0);
+    for object in snapshot.objects.iter().map(unpack) {
+        let stored = newest.remove(&(object.kind, object.id)).map(read).transpose()?.flatten();
+        if stored.is_none_or(|stored| stored.json != object.json || stored.parent_id != object.parent_id) {
+            bytes += object.json.len();
+            part.push(stamped(object));
+        }
+        if bytes >= PART_BYTES {
+            put_schema(store, &std::mem::take(&mut part), SchemaVersion(0))?;
+            bytes = 0;
         }
     }
-    let vanished = newest.into_values().filter(|object| !object.dropped);
-    objects.extend(vanished.map(|object| SchemaObject { dropped: true, json: Bytes::new(), ..object }));
-    for object in &mut objects {
-        (object.schema_version, object.finished_ts) = (version.0, snapshot.ts.raw());
+    for id in newest.into_values() {
+        let vanished = read(id)?.filter(|object| !object.dropped);
+        part.extend(
+            vanished.map(|object| stamped(SchemaObject { dropped: true, json: Bytes::new(), ..object })),
+        );
     }
-    Ok(objects)
+    put_schema(store, &part, snapshot.version)
 }

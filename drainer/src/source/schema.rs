@@ -41,7 +41,8 @@ impl Schema {
                 database = is_wanted.then(|| found.name.as_str().into());
                 schema.databases.extend(is_wanted.then(|| Arc::new(found)));
             } else if let Some(database) = &database {
-                let table = Arc::new(meta::parse_table(&object.json, snapshot.version).map_err(unreadable)?);
+                let json = binlog_catalog::packed::unpack_json(&object.json);
+                let table = Arc::new(meta::parse_table(&json, snapshot.version).map_err(unreadable)?);
                 if filter.allows(database, &table.name) {
                     let table = TableRef { schema: Arc::clone(database), table };
                     schema.objects.insert(Name::of(&table).key(), table);

@@ -1,8 +1,10 @@
 //! The tables as TiKV has them at the position of the capture, also in the middle of a DDL.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet, hash_map};
+use std::sync::Arc;
 
 use binlog_catalog::meta::{self, MetaKey};
+use binlog_catalog::packed::{PackedTable, limit_cache, unpack_json};
 use binlog_catalog::{Error, RowConverter, Table, TableFilter};
 use binlog_proto::store::{ObjectKind, SchemaObject};
 use binlog_types::{SchemaVersion, TableId};
@@ -17,6 +19,10 @@ const IMPORT_JOBS: &str = "tidb_import_jobs";
 pub(super) struct Tables {
     database_names: HashMap<i64, String>,
     tables: HashMap<TableId, Entry>,
+    /// The tables that have a `before_ddl`.
+    in_ddl: HashSet<TableId>,
+    /// Each is created for the first row of its table.
+    targets: HashMap<TableId, RowTarget>,
     /// The table of each id that occurs in the keys of rows.
     ///
     /// A partition counts only while it is one of the table's definitions. Before and after that, its rows are copies
@@ -30,15 +36,13 @@ pub(super) struct Tables {
 #[derive(Debug)]
 struct Entry {
     database: i64,
-    table: Table,
+    table: Arc<PackedTable>,
     /// While a DDL changes the table: the table as readers still know it.
-    before_ddl: Option<Table>,
+    before_ddl: Option<Arc<PackedTable>>,
     /// The table's id, and those of its partitions.
     key_ids: Vec<i64>,
     /// The ids under which a DDL keeps copies of its rows.
     copy_ids: Vec<i64>,
-    /// Created for the first row.
-    target: Option<RowTarget>,
 }
 
 /// Says how to write the rows of a table into a record.
@@ -71,17 +75,22 @@ impl Tables {
     }
 
     pub(super) fn target(&mut self, key_id: i64) -> Option<&RowTarget> {
-        let Entry { database, table, before_ddl, target, .. } =
-            self.tables.get_mut(self.by_key_id.get(&key_id)?)?;
-        if target.is_none() {
-            let database = self.database_names.get(database).filter(|name| *name != SYSTEM_DATABASE)?;
-            *target = Some(RowTarget {
-                id: before_ddl.as_ref().unwrap_or(table).id,
-                name: format!("{database}.{}", table.name),
-                converter: RowConverter::new(table, before_ddl.as_ref()),
-            });
-        }
-        target.as_ref()
+        let id = *self.by_key_id.get(&key_id)?;
+        limit_cache(&mut self.targets);
+        let free = match self.targets.entry(id) {
+            hash_map::Entry::Occupied(known) => return Some(known.into_mut()),
+            hash_map::Entry::Vacant(free) => free,
+        };
+        let Entry { database, table, before_ddl, .. } = self.tables.get(&id)?;
+        let database = self.database_names.get(database).filter(|name| *name != SYSTEM_DATABASE)?;
+        Some(free.insert(RowTarget {
+            id: before_ddl.as_ref().unwrap_or(table).id,
+            name: format!("{database}.{}", table.name),
+            converter: RowConverter::new(
+                &table.unpack(),
+                before_ddl.as_ref().map(|table| table.unpack()).as_deref(),
+            ),
+        }))
     }
 
     pub(super) fn table_with(&self, key_id: i64) -> Option<i64> {
@@ -90,10 +99,11 @@ impl Tables {
 
     pub(super) fn imported_table(&self, key_id: i64, handle: &[u8], row: Bytes) -> Option<i64> {
         let Entry { database, table, .. } = self.tables.get(&TableId(key_id))?;
-        if table.name != IMPORT_JOBS || self.database_names.get(database)? != SYSTEM_DATABASE {
+        if &*table.name != IMPORT_JOBS || self.database_names.get(database)? != SYSTEM_DATABASE {
             return None;
         }
-        RowConverter::new(table, None).integer(handle, row, table.column("table_id")?.id)
+        let table = table.unpack();
+        RowConverter::new(&table, None).integer(handle, row, table.column("table_id")?.id)
     }
 
     /// Applies one step of a DDL. Returns the written tables that have lost a unique index.
@@ -122,37 +132,43 @@ impl Tables {
         }
         let mut lost_unique_index = Vec::new();
         for object in written.iter().filter(|object| object.kind() == ObjectKind::Table) {
-            let (database, table) = (object.parent_id, meta::parse_table(&object.json, SchemaVersion(0))?);
+            let (database, table) =
+                (object.parent_id, Arc::new(PackedTable::parse(&object.json, SchemaVersion(0))?));
             // PARTITION BY gives the table a new id, possibly some steps before its job is done.
             let by_name =
                 || previous.iter().find(|old| old.database == database && old.table.name == table.name);
             let old = previous.iter().find(|old| old.table.id == table.id).or_else(by_name);
-            if old.is_some_and(|old| !unique_indexes(&old.table).is_subset(&unique_indexes(&table))) {
+            if old.is_some_and(|old| {
+                !unique_indexes(&old.table.unpack()).is_subset(&unique_indexes(&table.unpack()))
+            }) {
                 lost_unique_index.push(object);
             }
             let before_ddl = old
                 .filter(|_| !is_last_step)
                 .map(|old| old.before_ddl.as_ref().unwrap_or(&old.table).clone());
             // After PARTITION BY has switched to the new partitions, TiDB also writes copies under the table's own id.
-            let partitions = if table.partitioned { meta::partition_ids(&object.json) } else { Vec::new() };
+            let partitions =
+                if table.partitioned { meta::partition_ids(&unpack_json(&object.json)) } else { Vec::new() };
             let key_ids = if partitions.is_empty() { vec![object.id] } else { partitions };
             let mut copy_ids = Vec::new();
             if table.partitioned {
-                copy_ids = meta::reorganised_partition_ids(&object.json);
+                copy_ids = meta::reorganised_partition_ids(&unpack_json(&object.json));
                 copy_ids.push(object.id);
             }
-            self.insert(Entry { database, table, before_ddl, key_ids, copy_ids, target: None });
+            self.insert(Entry { database, table, before_ddl, key_ids, copy_ids });
         }
         Ok(lost_unique_index)
     }
 
     /// Notes that the job on this table has ended. From now on, readers know the table as it is.
     pub(super) fn end_ddl(&mut self, table_id: i64) {
-        let had_the_id =
-            |entry: &&mut Entry| entry.before_ddl.as_ref().is_some_and(|before| before.id.0 == table_id);
-        for entry in self.tables.values_mut().filter(had_the_id) {
-            (entry.before_ddl, entry.target) = (None, None);
-        }
+        self.in_ddl.retain(|id| {
+            let Some(entry) = self.tables.get_mut(id) else { return false };
+            if entry.before_ddl.take_if(|before| before.id.0 == table_id).is_some() {
+                self.targets.remove(id);
+            }
+            entry.before_ddl.is_some()
+        });
     }
 
     fn insert(&mut self, entry: Entry) {
@@ -166,11 +182,13 @@ impl Tables {
         }
         self.by_key_id.extend(entry.key_ids.iter().map(|key_id| (*key_id, id)));
         self.by_copy_id.extend(entry.copy_ids.iter().map(|copy_id| (*copy_id, id)));
+        self.in_ddl.extend(entry.before_ddl.as_ref().map(|_| id));
         self.tables.insert(id, entry);
     }
 
     fn remove(&mut self, id: TableId) -> Option<Entry> {
         let entry = self.tables.remove(&id)?;
+        self.targets.remove(&id);
         for key_id in &entry.key_ids {
             self.by_key_id.remove(key_id);
         }

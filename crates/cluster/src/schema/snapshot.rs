@@ -17,7 +17,8 @@ pub struct SchemaSnapshot {
     pub ts: Ts,
     /// The last schema version that was visible.
     pub version: SchemaVersion,
-    /// Each database, followed by its tables. All have the schema version 0.
+    /// Each database, followed by its tables. All have the schema version 0. Tables may be
+    /// [packed](binlog_catalog::packed).
     pub objects: Vec<SchemaObject>,
 }
 
@@ -34,7 +35,7 @@ impl SchemaSnapshot {
             objects.push(database);
             loop {
                 let (tables, next) = reader.tables(id, start_key, ts).await?;
-                objects.extend(tables);
+                objects.extend(tables.into_iter().map(binlog_catalog::packed::pack));
                 start_key = next;
                 if start_key.is_none() {
                     break;
