@@ -14,6 +14,7 @@ fn main() -> std::io::Result<()> {
             "proto/cistern.proto",
             "proto/pb_binlog.proto",
             "proto/store.proto",
+            "proto/tables.proto",
             "proto/pdpb.proto",
             "proto/tikvpb.proto",
             "proto/cdcpb.proto",

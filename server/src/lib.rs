@@ -33,6 +33,7 @@ mod process;
 mod reporting;
 mod retention;
 mod run;
+mod schema_outline;
 mod serving;
 mod settings;
 mod takeover;

@@ -167,6 +167,7 @@ async fn start_unless_shutdown(config: Config, shutdown: &CancellationToken) -> 
         run_time: Mutex::new(run_time),
         watermark: WatermarkNotifier::new(&store),
         schema: SchemaNotifier::new(&store, clock.clone()),
+        schema_outline: Default::default(),
         capture_problem: Mutex::default(),
         metrics,
         samples: Samples::default(),
@@ -355,6 +356,7 @@ impl Pump {
             self.tasks.spawn(indexer::run(context.clone()));
             self.tasks.spawn(accidents::run(context.clone()));
         }
+        self.tasks.spawn(crate::serving::grpc::schema::keep_outline(context.clone()));
         self.tasks.spawn(hold::run(context.clone()));
         self.tasks.spawn(known_pumps::run(context.clone()));
         if let Some((address, interval)) = context.settings.metrics_push.clone() {

@@ -40,6 +40,8 @@ pub struct Archiver {
     lock: WriterLock,
     manifest: Manifest,
     objects: Vec<Listed>,
+    /// The schema history at the last upload.
+    schema: Option<SchemaHistory>,
 }
 
 impl Archiver {
@@ -79,7 +81,7 @@ impl Archiver {
             tracing::error!(%lost, "the archive has later binlogs than the store, so the data directory is an old copy; its missing time is a gap");
             store.record_gap_of_other_pump(lost)?;
         }
-        let archiver = Archiver { history: history.clone(), archive, lock, manifest, objects };
+        let archiver = Archiver { history: history.clone(), archive, lock, manifest, objects, schema: None };
         archiver.show_to_readers();
         Ok(archiver)
     }
@@ -191,7 +193,8 @@ impl Archiver {
 
     /// Uploads the schema history if it has changed. Also once a day, because a rule of the bucket may delete old objects.
     fn upload_schema(&mut self, manifest: &mut Manifest) -> Result<(), Error> {
-        let history = SchemaHistory::of(self.history.store())?;
+        let history = SchemaHistory::of(self.history.store(), self.schema.take())?;
+        self.schema = Some(history.clone());
         let is_current = |object: &Listed| {
             cleanup::day(object.name.through) == cleanup::day(manifest.range.through)
                 && object.name.kind == Kind::Schema
@@ -200,12 +203,12 @@ impl Archiver {
         if history.sha256 != manifest.schema.sha256 || !self.objects.iter().any(is_current) {
             let name = Name { first: manifest.number, through: manifest.range.through, kind: Kind::Schema };
             // An earlier attempt may have left other content under this name. No manifest refers to that.
-            if let Err(error) = history.upload(self.bucket(), &name.to_string()) {
-                if !matches!(error, binlog_bucket::Error::Exists { .. }) {
-                    return Err(error.into());
+            if let Err(error) = history.upload(self.history.store(), self.bucket(), &name.to_string()) {
+                if !matches!(error, Error::Bucket(binlog_bucket::Error::Exists { .. })) {
+                    return Err(error);
                 }
                 self.bucket().delete(&name.to_string())?;
-                history.upload(self.bucket(), &name.to_string())?;
+                history.upload(self.history.store(), self.bucket(), &name.to_string())?;
             }
             self.objects.push(Listed { name, size: 0 });
             manifest.schema.name = name.to_string();

@@ -4,7 +4,7 @@ use std::io::{Read as _, Write as _};
 
 use binlog_bucket::Bucket;
 use binlog_proto::store::SchemaResponse;
-use binlog_storage::{SchemaEntry, Store};
+use binlog_storage::{SchemaEntry, SchemaId, Store};
 use binlog_types::SchemaVersion;
 use flate2::Compression;
 use flate2::read::GzDecoder;
@@ -21,27 +21,48 @@ const OBJECTS_FIELD: u32 = 1;
 const MAX_BYTES: u64 = i32::MAX as u64;
 
 /// The schema history of a store at one moment.
+#[derive(Clone, Debug)]
 pub(crate) struct SchemaHistory {
     pub(crate) version: SchemaVersion,
     pub(crate) sha256: String,
-    bytes: Vec<u8>,
+    ids: Vec<SchemaId>,
 }
 
 impl SchemaHistory {
-    pub(crate) fn of(store: &Store) -> Result<Self, Error> {
+    /// Reads the entries only if they are not those of `earlier`. A stored entry never changes.
+    pub(crate) fn of(store: &Store, earlier: Option<Self>) -> Result<Self, Error> {
         // Read the version first, so that the entries include everything up to it.
-        let (version, mut bytes) = (store.schema_version(), Vec::new());
-        for entry in store.schema(SchemaVersion(-1))? {
-            prost::encoding::bytes::encode(OBJECTS_FIELD, &entry.value, &mut bytes);
-        }
-        Ok(SchemaHistory { version, sha256: sha256(&bytes), bytes })
+        let (version, ids) = (store.schema_version(), store.schema_ids(SchemaVersion(-1))?);
+        let sha256 = match earlier {
+            Some(earlier) if earlier.ids == ids => earlier.sha256,
+            _ => encode(store, &ids, |_| Ok(()))?,
+        };
+        Ok(SchemaHistory { version, sha256, ids })
     }
 
-    pub(crate) fn upload(&self, bucket: &Bucket, name: &str) -> Result<(), binlog_bucket::Error> {
+    pub(crate) fn upload(&self, store: &Store, bucket: &Bucket, name: &str) -> Result<(), Error> {
         let mut encoder = GzEncoder::new(bucket.writer(name), Compression::default());
-        encoder.write_all(&self.bytes)?;
-        encoder.finish()?.finish()
+        if encode(store, &self.ids, |bytes| Ok(encoder.write_all(bytes)?))? != self.sha256 {
+            return Err(Error::unusable(bucket, name, "GC has changed the schema history during the upload"));
+        }
+        Ok(encoder.finish().map_err(binlog_bucket::Error::from)?.finish()?)
     }
+}
+
+/// Passes the encoded entries to `write`, and returns their checksum.
+fn encode(
+    store: &Store,
+    ids: &[SchemaId],
+    mut write: impl FnMut(&[u8]) -> Result<(), binlog_bucket::Error>,
+) -> Result<String, Error> {
+    let (mut checksum, mut bytes) = (Sha256::new(), Vec::new());
+    for entry in ids.iter().filter_map(|id| store.schema_entry(*id).transpose()) {
+        bytes.clear();
+        prost::encoding::bytes::encode(OBJECTS_FIELD, &entry?.value, &mut bytes);
+        checksum.update(&bytes);
+        write(&bytes)?;
+    }
+    Ok(format!("{:x}", checksum.finalize()))
 }
 
 pub(crate) fn download(bucket: &Bucket, file: &SchemaFile) -> Result<Vec<SchemaEntry>, Error> {

@@ -47,6 +47,8 @@ pub struct StreamOptions {
     pub through: Option<CommitTs>,
     /// What the reader looks for. Pumps then skip other records, as far as they can tell without decoding them. None: everything.
     pub selection: Option<Selection>,
+    /// The reader needs neither the definitions nor the rows of other tables than these. None: it needs all definitions.
+    pub only_schema_of: Option<binlog_proto::store::TableSelection>,
     /// Bytes of memory for records in flight, over all pumps. An [`EventStream`](crate::EventStream) uses a quarter of it for payloads, and
     /// the rest for decoded events.
     pub memory_budget: usize,
@@ -76,6 +78,7 @@ impl Default for StreamOptions {
             after: CommitTs::ZERO,
             through: None,
             selection: None,
+            only_schema_of: None,
             memory_budget: 64 << 20,
             unknown_ddl: UnknownDdlPolicy::default(),
             virtual_values: false,

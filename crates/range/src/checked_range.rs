@@ -48,6 +48,9 @@ impl CheckedRange {
         // not set it for stores unless the user did.
         let allow_gaps = settings.allow_gaps || !settings.source.has_stores();
         let mut checked = Self::open_unchecked(&RangeSettings { allow_gaps, ..settings.clone() }).await?;
+        if let RangeFeed::Pumps(pumps) = &mut checked.feed {
+            pumps.only_shows = true;
+        }
         checked.check_and_wait(checked.requested_range.after, true).await?;
         for gap in checked.gaps.iter().filter(|_| !settings.allow_gaps) {
             tracing::warn!("the output is incomplete, because binlogs are missing: {gap}");

@@ -7,7 +7,8 @@ use std::time::Duration;
 use binlog_catalog::ddl::{Statement, Subject};
 use binlog_catalog::{SchemaHistory, TableFilter, wildcard_pattern};
 use binlog_formats::files::{Archive, Part};
-use binlog_proto::store::SchemaObject;
+use binlog_index::Selection;
+use binlog_proto::store::{SchemaObject, TableSelection};
 use binlog_types::{CommitTs, Range, SchemaVersion};
 
 use crate::error::Error;
@@ -37,6 +38,21 @@ impl RequiredNames {
     pub fn is_empty(&self) -> bool {
         self.databases.is_empty() && self.tables.is_empty()
     }
+
+    /// Selects the tables that have these names.
+    pub(crate) fn to_wire(&self) -> Option<TableSelection> {
+        let databases: Vec<_> = self.databases.iter().map(|name| wildcard_pattern(name)).collect();
+        let tables = self.tables.iter().filter_map(|name| name.split_once('.'));
+        let tables: Vec<_> =
+            tables.map(|(database, table)| (wildcard_pattern(database), wildcard_pattern(table))).collect();
+        to_wire(&TableFilter::new(&databases, &tables, &[], &[]).ok()?)
+    }
+}
+
+/// `None`: the filter names no tables.
+pub(crate) fn to_wire(filter: &TableFilter) -> Option<TableSelection> {
+    let tables = Selection { tables: filter.clone(), ..Selection::default() }.to_wire().tables;
+    tables.filter(|tables| !tables.do_databases.is_empty() || !tables.do_tables.is_empty())
 }
 
 /// Checks that all required names are among the known ones.

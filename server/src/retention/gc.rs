@@ -137,7 +137,7 @@ async fn delete_old_binlogs(context: &SharedContext) {
     // If GC purges unread records, it records a gap that starts at the lowest checkpoint.
     let lowest_checkpoint = plan.losing_drainers.iter().map(checkpoint).min();
     let (store, target) = (context.store.clone(), plan.target);
-    let history = context.history.clone();
+    let shared = context.clone();
     let delete = move || {
         let records_before = estimated_records(&store);
         let safe_point = match lowest_checkpoint {
@@ -147,8 +147,9 @@ async fn delete_old_binlogs(context: &SharedContext) {
         let deleted = records_before.saturating_sub(estimated_records(&store));
         // Keep the schema versions that the remaining records and the unresolved prewrites need.
         let oldest = store.oldest_unresolved().map_or(CommitTs::MAX, |start_ts| start_ts.ts().into());
-        let oldest = oldest.min(history.schema_needed_after());
+        let oldest = oldest.min(shared.history.schema_needed_after());
         let entries = schema::gc_history(&store, schema_safe_point(safe_point.min(oldest)))?;
+        shared.schema_outline.forget_deleted(&store)?;
         Ok::<_, binlog_storage::Error>((safe_point, deleted, entries))
     };
     match tokio::task::spawn_blocking(delete).await {

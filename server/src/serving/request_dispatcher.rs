@@ -10,6 +10,7 @@ use axum::http::{HeaderName, Request, Response};
 use binlog_cli::tls::Caller;
 use binlog_proto::binlog::pump_server::PumpServer;
 use binlog_proto::store::store_server::StoreServer;
+use binlog_proto::store::tables_server::TablesServer;
 use futures::FutureExt as _;
 use hyper::body::Incoming;
 use tonic::Status;
@@ -34,6 +35,7 @@ pub(crate) struct RequestDispatcher {
     pump: PumpServer<PumpService>,
     pull: PullService,
     store: StoreServer<StoreService>,
+    tables: TablesServer<StoreService>,
     http: Router,
     /// The largest gRPC message that is accepted, in bytes.
     max_message_bytes: usize,
@@ -55,10 +57,11 @@ impl RequestDispatcher {
         let pull = PullService::new(context.clone());
         let store =
             StoreServer::new(StoreService::new(context.clone())).max_encoding_message_size(usize::MAX);
+        let tables = TablesServer::new(StoreService::new(context.clone()));
         let budget = context.budget.clone();
         let client = Client::default();
         let http = http::router(context).with_state(());
-        RequestDispatcher { pump, pull, store, http, max_message_bytes, budget, caller: None, client }
+        RequestDispatcher { pump, pull, store, tables, http, max_message_bytes, budget, caller: None, client }
     }
 
     /// Returns the same services for a new connection.
@@ -122,6 +125,8 @@ impl hyper::service::Service<Request<Incoming>> for RequestDispatcher {
             self.call_grpc(self.pump.clone().max_decoding_message_size(limit), request)
         } else if is_method_of(&self.store, path) {
             self.call_grpc(self.store.clone().max_decoding_message_size(limit), request)
+        } else if is_method_of(&self.tables, path) {
+            self.call_grpc(self.tables.clone(), request)
         } else {
             let mut request = request.map(axum::body::Body::new);
             if let Some(caller) = self.caller {

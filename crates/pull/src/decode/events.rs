@@ -82,6 +82,7 @@ impl EventStream {
     ) -> Self {
         let schema = SchemaFetcher::new(options.cluster, members.clone())
             .with_options(options.connect.clone(), SchemaStart::of(start), options.schema_source.clone())
+            .with_only_tables(options.only_schema_of.clone())
             .with_stored_histories(options.stored_histories.clone());
         let mut interpreter = Interpreter::new(start);
         interpreter.move_ddls_early(options.after);
@@ -429,6 +430,9 @@ impl EventStream {
                 self.interpreter
                     .add_schema_objects(objects, complete.max(SchemaVersion(0)))
                     .map_err(|source| Error::InvalidSchemaHistory { source: Box::new(source) })?;
+                if let Some(omitted) = self.schema.omitted.take() {
+                    self.interpreter.set_omitted(omitted);
+                }
                 self.fetched_version = self.fetched_version.max(complete);
                 self.schema_grown = true;
                 found

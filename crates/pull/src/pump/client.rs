@@ -6,16 +6,16 @@ use std::time::Duration;
 use binlog_cluster::grpc_client_tls;
 use binlog_proto::store::store_client::StoreClient;
 use binlog_proto::store::{
-    DuplicatesRequest, GapInfo, HelloRequest, HelloResponse, ScanRequest, ScanResponse, SchemaObject,
-    SchemaRequest, SchemaResponse, Selection, StatsRequest, StatsResponse,
+    DuplicatesRequest, GapInfo, HelloRequest, HelloResponse, ScanRequest, ScanResponse, Selection,
+    StatsRequest, StatsResponse,
 };
-use binlog_types::{ClusterId, CommitTs, Gap, JobId, NodeId, Range, SchemaVersion, StoreUuid};
+use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, StoreUuid};
 use parking_lot::Mutex;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Status, Streaming};
 
 use crate::error::hex;
-use crate::{ConnectOptions, Error, LastSeenStore, SchemaStart};
+use crate::{ConnectOptions, Error, LastSeenStore};
 
 /// Give up connecting after this time.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -28,7 +28,7 @@ const TCP_PROBE_AFTER: Duration = Duration::from_secs(10);
 const TCP_PROBE_INTERVAL: Duration = Duration::from_secs(5);
 const MAX_TCP_PROBES: u32 = 3;
 /// Give up a call after this time, plus the time that the call itself asks the pump to wait.
-const CALL_TIMEOUT: Duration = Duration::from_secs(20);
+pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(20);
 /// Give up a call for which the pump reads the whole index after this time.
 const INDEX_TIMEOUT: Duration = Duration::from_secs(600);
 const STREAM_WINDOW_BYTES: u32 = 4 << 20;
@@ -252,62 +252,6 @@ impl PumpClient {
         Ok(response.ranges.into_iter().map(Into::into).collect())
     }
 
-    /// Fetches the schema objects of versions above `after` (−1: all), and the version up to which the pump's history is complete. Waits up
-    /// to `max_wait` until the history reaches `needed_version`.
-    ///
-    /// # Errors
-    /// [`Error::SchemaNotYet`] if the pump does not have it in time.
-    pub async fn schema(
-        &self,
-        after: SchemaVersion,
-        needed_version: SchemaVersion,
-        start: SchemaStart,
-        max_wait: Duration,
-    ) -> Result<(Vec<SchemaObject>, SchemaVersion), Error> {
-        self.call_schema(SchemaRequest {
-            cluster_id: self.cluster().0,
-            after_version: after.0,
-            need_version: needed_version.0,
-            need_job: 0,
-            wait_millis: millis(max_wait),
-            base_version: start.version.0,
-            base_ts: start.ts.raw(),
-        })
-        .await
-    }
-
-    /// Fetches the schema objects of one DDL job. Waits up to `max_wait` until the pump knows the job.
-    ///
-    /// # Errors
-    /// [`Error::SchemaNotYet`] if the pump does not have it in time.
-    pub async fn schema_of_job(&self, job: JobId, max_wait: Duration) -> Result<Vec<SchemaObject>, Error> {
-        let request = SchemaRequest {
-            cluster_id: self.cluster().0,
-            after_version: i64::MAX,
-            need_version: 0,
-            need_job: job.0,
-            wait_millis: millis(max_wait),
-            ..SchemaRequest::default()
-        };
-        Ok(self.call_schema(request).await?.0)
-    }
-
-    async fn call_schema(&self, request: SchemaRequest) -> Result<(Vec<SchemaObject>, SchemaVersion), Error> {
-        let call_timeout = CALL_TIMEOUT + Duration::from_millis(request.wait_millis);
-        let mut client = self.store_client();
-        let read_response = async {
-            let mut stream: Streaming<SchemaResponse> = client.schema(request).await?.into_inner();
-            let (mut objects, mut complete_version) = (Vec::new(), SchemaVersion(0));
-            while let Some(response) = stream.message().await? {
-                objects.extend(response.objects);
-                objects.extend(response.steps);
-                complete_version = complete_version.max(SchemaVersion(response.complete_version));
-            }
-            Ok(tonic::Response::new((objects, complete_version)))
-        };
-        self.call_with_timeout(call_timeout, CommitTs::ZERO, read_response).await
-    }
-
     /// Fetches the counts and sizes of the store.
     ///
     /// # Errors
@@ -317,7 +261,7 @@ impl PumpClient {
         self.call(self.store_client().stats(request)).await
     }
 
-    fn store_client(&self) -> StoreClient<Channel> {
+    pub(super) fn store_client(&self) -> StoreClient<Channel> {
         StoreClient::new(self.channel.clone()).max_decoding_message_size(usize::MAX)
     }
 
@@ -326,7 +270,7 @@ impl PumpClient {
     }
 
     /// Runs a call. `after` is the start of the range that it reads, for errors.
-    async fn call_with_timeout<T>(
+    pub(super) async fn call_with_timeout<T>(
         &self,
         call_timeout: Duration,
         after: CommitTs,
@@ -367,7 +311,7 @@ impl ScanStream {
     }
 }
 
-fn millis(duration: Duration) -> u64 {
+pub(super) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 

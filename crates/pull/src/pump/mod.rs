@@ -10,4 +10,5 @@ pub(crate) mod member;
 pub(crate) mod original_pump;
 pub(crate) mod pull_task;
 pub(crate) mod receiver;
+pub(crate) mod schema_calls;
 pub(crate) mod spool;

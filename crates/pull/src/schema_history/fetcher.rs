@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_catalog::{object_key, same_object};
-use binlog_proto::store::{ObjectKind, SchemaObject};
+use binlog_catalog::{Omitted, object_key, same_object};
+use binlog_proto::store::{ObjectKind, SchemaObject, TableSelection};
 use binlog_types::{ClusterId, JobId, SchemaVersion};
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::Status;
 
+use crate::pump::schema_calls::SchemaAnswer;
 use crate::{ConnectOptions, Error, Member, PumpClient, SchemaStart};
 
 /// Once one pump has answered, wait this long for the others. Their histories are compared, but a dead pump must not delay the stream.
@@ -47,6 +48,9 @@ pub struct SchemaFetcher {
     stored_histories: Arc<[HistoryPart]>,
     /// Set when no pump serves the history. From then on, only `fallback_source` is read.
     uses_only_fallback: bool,
+    only_tables: Option<TableSelection>,
+    /// What the pumps have left out because of `only_tables`.
+    pub(crate) omitted: Option<Omitted>,
 }
 
 /// A request to the pumps.
@@ -71,6 +75,8 @@ impl SchemaFetcher {
             fallback_source: None,
             stored_histories: Arc::default(),
             uses_only_fallback: false,
+            only_tables: None,
+            omitted: None,
         }
     }
 
@@ -90,6 +96,12 @@ impl SchemaFetcher {
     #[must_use]
     pub fn with_stored_histories(self, stored_histories: Arc<[HistoryPart]>) -> Self {
         SchemaFetcher { stored_histories, ..self }
+    }
+
+    /// Lets the pumps leave out the definitions of other tables.
+    #[must_use]
+    pub fn with_only_tables(self, only_tables: Option<TableSelection>) -> Self {
+        SchemaFetcher { only_tables, ..self }
     }
 
     /// Changes the pumps to ask.
@@ -161,19 +173,23 @@ impl SchemaFetcher {
     /// Asks all pumps at once, and unites their answers.
     async fn ask_pumps(&mut self, query: SchemaQuery, max_wait: Duration) -> Result<HistoryPart, Error> {
         let cluster = self.cluster;
-        let mut calls: FuturesUnordered<_> = self
-            .members
-            .iter()
-            .map(|member| {
-                let client = self.clients.get(&member.host).cloned();
-                let connect = &self.connect;
-                async move { (member, ask_pump(cluster, member, client, connect, query, max_wait).await) }
-            })
-            .collect();
-        // Give the answers five seconds more than `max_wait` to arrive.
-        let mut deadline = Instant::now() + max_wait + Duration::from_secs(5);
-        let needs_snapshot = matches!(query, SchemaQuery::Versions { after, .. } if after.0 < 0)
-            && self.members.iter().all(|member| member.is_replica);
+        let is_first = matches!(query, SchemaQuery::Versions { after, .. } if after.0 < 0);
+        let mut calls: FuturesUnordered<_> =
+            self.members
+                .iter()
+                .map(|member| {
+                    let client = self.clients.get(&member.host).cloned();
+                    let (connect, tables) = (&self.connect, self.only_tables.clone().filter(|_| is_first));
+                    async move {
+                        (member, ask_pump(cluster, member, client, connect, query, tables, max_wait).await)
+                    }
+                })
+                .collect();
+        // A long history takes its time. Each call ends by itself if its pump falls silent.
+        let started = Instant::now();
+        let mut deadline = started + Duration::from_secs(24 * 3600);
+        let (mut omitted_tables, mut omitted_jobs) = (Vec::new(), Vec::new());
+        let needs_snapshot = is_first && self.members.iter().all(|member| member.is_replica);
         let wait_for_others = if needs_snapshot { OTHER_REPLICAS_TIMEOUT } else { OTHER_PUMPS_TIMEOUT };
         let mut answers: Vec<HistoryPart> = Vec::new();
         let mut first_error: Option<Error> = None;
@@ -183,11 +199,14 @@ impl SchemaFetcher {
         while let Ok(Some((member, result))) = timeout_at(deadline, calls.next()).await {
             match result {
                 Ok((client, answer)) => {
-                    if !answer.0.is_empty() || matches!(query, SchemaQuery::Versions { .. }) {
-                        deadline = deadline.min(Instant::now() + wait_for_others);
+                    if !answer.history.0.is_empty() || matches!(query, SchemaQuery::Versions { .. }) {
+                        let transfer = if needs_snapshot { started.elapsed() } else { Duration::ZERO };
+                        deadline = deadline.min(Instant::now() + wait_for_others + transfer);
                     }
                     clients.push((member.host.clone(), client));
-                    answers.push(answer);
+                    answers.push(answer.history);
+                    omitted_tables.extend(answer.omitted_tables);
+                    omitted_jobs.extend(answer.omitted_jobs);
                 }
                 Err(error) => {
                     if error.is_unimplemented() {
@@ -204,6 +223,7 @@ impl SchemaFetcher {
             }
         }
         drop(calls);
+        self.omitted = is_first.then(|| Omitted::new(omitted_tables, omitted_jobs));
         self.clients.extend(clients);
         for host in unreachable_hosts {
             self.clients.remove(&host);
@@ -261,17 +281,21 @@ async fn ask_pump(
     client: Option<PumpClient>,
     connect: &ConnectOptions,
     query: SchemaQuery,
+    tables: Option<TableSelection>,
     max_wait: Duration,
-) -> Result<(PumpClient, HistoryPart), Error> {
+) -> Result<(PumpClient, SchemaAnswer), Error> {
     let client = match client {
         Some(client) => client,
         None => PumpClient::connect_with(&member.id, &member.host, cluster, connect).await?,
     };
     let answer = match query {
         SchemaQuery::Versions { after, needed_version, start } => {
-            client.schema(after, needed_version, start, max_wait).await?
+            client.selected_schema(after, needed_version, start, max_wait, tables).await?
         }
-        SchemaQuery::Job(job) => (client.schema_of_job(job, max_wait).await?, SchemaVersion(0)),
+        SchemaQuery::Job(job) => SchemaAnswer {
+            history: (client.schema_of_job(job, max_wait).await?, SchemaVersion(0)),
+            ..Default::default()
+        },
     };
     Ok((client, answer))
 }

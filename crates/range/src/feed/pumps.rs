@@ -56,6 +56,8 @@ pub struct Pumps {
     pub unreachable: Vec<UnreachablePump>,
     /// What to do with DDL of a kind that this version does not know.
     pub(super) unknown_ddl: UnknownDdlPolicy,
+    /// Whether the command only shows changes, and writes them nowhere.
+    pub(crate) only_shows: bool,
     /// Where large transactions wait until they are read.
     spool_dir: PathBuf,
     /// The stores of pumps that do not run.
@@ -175,6 +177,7 @@ impl Pumps {
             offline,
             unreachable,
             unknown_ddl: UnknownDdlPolicy::default(),
+            only_shows: false,
             spool_dir: spool_dir.to_owned(),
             stores,
             has_registry,
@@ -258,16 +261,22 @@ impl Pumps {
             return names::check_names(required, &known);
         }
         let fetcher = SchemaFetcher::new(self.cluster, self.members());
-        let mut fetcher =
-            fetcher.with_options(self.connect.clone(), SchemaStart::default(), self.schema_source.clone());
-        let started = Instant::now();
+        let mut fetcher = fetcher
+            .with_options(self.connect.clone(), SchemaStart::default(), self.schema_source.clone())
+            .with_only_tables(required.to_wire());
+        let (started, mut is_last) = (Instant::now(), false);
         loop {
             let history = fetcher.versions(SchemaVersion(-1), SchemaVersion(0), names::SCHEMA_TIMEOUT).await;
             let (objects, known) =
                 history.map_err(|source| Error::ReadFailed { position: CommitTs::ZERO, source })?;
             let checked = names::check_names(required, &names::names_in_schema(objects, known)?);
-            if checked.is_ok() || started.elapsed() > names::SCHEMA_TIMEOUT {
+            if checked.is_ok() || is_last {
                 return checked;
+            }
+            is_last = started.elapsed() > names::SCHEMA_TIMEOUT;
+            if is_last {
+                // The error suggests similar names, so it needs all.
+                fetcher = fetcher.with_only_tables(None);
             }
             sleep(Duration::from_millis(100)).await;
         }
@@ -326,6 +335,7 @@ impl Pumps {
         let totals = Arc::new(ScanTotals::default());
         let mut options = StreamOptions {
             selection: selection.as_ref().map(|selection| selection.to_wire()),
+            only_schema_of: names::to_wire(&filter).filter(|_| self.only_shows),
             observer: Some(Arc::<ScanTotals>::clone(&totals)),
             ..self.stream_options(range)
         };

@@ -241,11 +241,15 @@ impl StoreDir {
     /// The schema history in the store, and the version up to which it is complete.
     pub(super) fn schema_history(&self) -> Result<(Vec<SchemaObject>, SchemaVersion), Error> {
         let complete = self.store().schema_version();
-        let entries = self.store().schema(SchemaVersion(-1)).map_err(|error| self.store_error(error))?;
-        let objects = entries.into_iter().map(|entry| {
-            SchemaObject::decode(entry.value).map_err(|error| Error::UnusableStore {
-                path: self.path.clone(),
-                why: format!("schema object {} of kind {}: {error}", entry.id, entry.kind),
+        let ids = self.store().schema_ids(SchemaVersion(-1)).map_err(|error| self.store_error(error))?;
+        let entries = ids.into_iter().filter_map(|id| self.store().schema_entry(id).transpose());
+        let objects = entries.map(|entry| {
+            let entry = entry.map_err(|error| self.store_error(error))?;
+            SchemaObject::decode(entry.value).map(binlog_catalog::packed::pack).map_err(|error| {
+                Error::UnusableStore {
+                    path: self.path.clone(),
+                    why: format!("schema object {} of kind {}: {error}", entry.id, entry.kind),
+                }
             })
         });
         Ok((objects.collect::<Result<_, _>>()?, complete))

@@ -2,78 +2,91 @@
 
 use std::time::Duration;
 
-use binlog_catalog::precedes_start;
+use binlog_catalog::{TableFilter, precedes_start};
 use binlog_proto::store as wire;
 use binlog_proto::store::{ObjectKind, SchemaObject, SchemaResponse as Response};
 use binlog_storage::{SchemaEntry, SchemaRelevance, Store};
 use binlog_types::{CommitTs, JobId, SchemaVersion};
+use futures::stream::try_unfold;
 use prost::Message;
 use tonic::Status;
 
+use super::pump::Responses;
 use super::{reader, status};
 use crate::context::SharedContext;
+use crate::schema_outline::{Chosen, Wanted};
 
 const BATCH_BYTES: usize = 1 << 20;
 
-/// Waits until the history contains the requested version and job, then returns the history in batches.
+/// Keeps the outline of the history current until the pump stops.
+pub(crate) async fn keep_outline(context: SharedContext) {
+    let mut versions = context.schema.subscribe();
+    loop {
+        let shared = context.clone();
+        // A reader gets the same error, and reports it.
+        let _ = reader::run_blocking(move || {
+            shared.schema_outline.prepare(&shared.store, || shared.stop.is_cancelled())
+        })
+        .await;
+        if !matches!(context.stop.run_until_cancelled(versions.changed()).await, Some(Ok(()))) {
+            return;
+        }
+    }
+}
+
+/// Waits until the history contains the requested version and job, then reads the history batch by batch.
 pub(super) async fn read(
     context: &SharedContext,
     request: &wire::SchemaRequest,
-) -> Result<Vec<Response>, Status> {
+    tables: Option<TableFilter>,
+) -> Result<Responses<wire::SelectedSchemaResponse>, Status> {
     wait_for_history(context, request).await?;
-    let store = context.store.clone();
+    let (shared, store) = (context.clone(), context.store.clone());
     let (after, needed_job) = (SchemaVersion(request.after_version), request.need_job);
-    let start = ReaderStart { version: SchemaVersion(request.base_version), ts: request.base_ts };
-    let (entries, complete) = reader::run_blocking(move || {
-        // Read the version first, so that `entries` includes everything up to `complete`.
-        let complete = store.schema_version();
-        let mut entries = if start.is_none() {
-            store.schema(after)?
-        } else {
-            store.schema_for_reader(after, |entry| start.relevance_of(entry), ObjectKind::Job as u8)?
-        };
+    let base = (SchemaVersion(request.base_version), CommitTs::new(request.base_ts));
+    // Read the version first, so that the objects include everything up to it.
+    let complete = store.schema_version();
+    let chosen = reader::run_blocking(move || {
+        let mut chosen = shared.schema_outline.choose(&shared.store, &Wanted { after, base, tables })?;
         if needed_job > 0 {
-            let job_entries = store.schema_object(ObjectKind::Job as u8, needed_job)?;
-            entries.extend(job_entries.into_iter().filter(|entry| entry.schema_version <= after));
-            entries.sort_by_key(|e| (e.schema_version, e.kind, e.id));
+            let job = shared.store.schema_object(ObjectKind::Job as u8, needed_job)?;
+            chosen
+                .objects
+                .extend(job.iter().map(SchemaEntry::schema_id).filter(|id| id.schema_version <= after));
+            chosen.objects.sort();
         }
-        Ok::<_, binlog_storage::Error>((entries, complete))
-    })
-    .await
-    .map_err(|e| e.into_status())?
-    .map_err(|e| status::from_store_error(&e))?;
-    to_responses(&entries, complete)
-}
-
-/// The position at which the client starts to read records. The client does not need schema versions that were
-/// superseded before this position. See `base_version` in `store.proto`.
-#[derive(Clone, Copy)]
-struct ReaderStart {
-    version: SchemaVersion,
-    ts: u64,
-}
-
-impl ReaderStart {
-    fn is_none(self) -> bool {
-        self.version.0 <= 0 && self.ts == 0
-    }
-
-    /// Classifies an entry by whether it precedes this position and, if so, whether it drops its object.
-    fn relevance_of(self, entry: &SchemaEntry) -> SchemaRelevance {
-        // If an entry cannot be decoded, keep it, so that the reader gets an error that names the entry.
-        let decoded = SchemaObject::decode(entry.value.clone()).ok();
-        match decoded.filter(|object| precedes_start(object, self.version, CommitTs::new(self.ts))) {
-            Some(object) if object.dropped => SchemaRelevance::NotNeeded,
-            Some(_) => SchemaRelevance::NeededIfLast,
-            None => SchemaRelevance::MayBeNeeded,
-        }
-    }
+        Ok::<_, binlog_storage::Error>(chosen)
+    });
+    let Chosen { objects, omitted_tables, omitted_jobs } =
+        chosen.await.map_err(|e| e.into_status())?.map_err(|e| status::from_store_error(&e))?;
+    let entries = objects.into_iter().map(move |id| {
+        let entry = store.schema_entry(id).map_err(|e| status::from_store_error(&e))?;
+        entry.ok_or_else(|| Status::unavailable("GC has changed the schema history meanwhile: ask again"))
+    });
+    // There is at least one response, because the client needs `complete_version`.
+    let first = wire::SelectedSchemaResponse { schema: None, omitted_tables, omitted_jobs };
+    Ok(Box::pin(try_unfold(Some((entries, first)), move |rest| async move {
+        let Some((mut entries, mut response)) = rest else { return Ok(None) };
+        let next = reader::run_blocking(move || {
+            response.schema = Some(next_response(&mut entries, complete)?);
+            Ok(Some((response, (entries.len() > 0).then(|| (entries, Default::default())))))
+        });
+        next.await.map_err(|e| e.into_status())?
+    })))
 }
 
 /// Deletes obsolete schema versions. For each object, only the newest version at or before `ts` can still be needed.
 pub(crate) fn gc_history(store: &Store, ts: CommitTs) -> Result<usize, binlog_storage::Error> {
-    let start = ReaderStart { version: SchemaVersion(0), ts: ts.raw() };
-    store.gc_schema(|entry| start.relevance_of(entry), ObjectKind::Job as u8)
+    let relevance = |entry: &SchemaEntry| {
+        // If an entry cannot be decoded, keep it, so that a reader gets an error that names the entry.
+        let decoded = SchemaObject::decode(entry.value.clone()).ok();
+        match decoded.filter(|object| precedes_start(object, SchemaVersion(0), ts)) {
+            Some(object) if object.dropped => SchemaRelevance::NotNeeded,
+            Some(_) => SchemaRelevance::NeededIfLast,
+            None => SchemaRelevance::MayBeNeeded,
+        }
+    };
+    store.gc_schema(relevance, ObjectKind::Job as u8)
 }
 
 async fn wait_for_history(context: &SharedContext, request: &wire::SchemaRequest) -> Result<(), Status> {
@@ -133,29 +146,23 @@ async fn find_missing(
     Ok(None)
 }
 
-/// Distributes the entries over responses of about 1 MiB.
-fn to_responses(entries: &[SchemaEntry], complete: SchemaVersion) -> Result<Vec<Response>, Status> {
-    let mut responses = Vec::new();
-    let empty_response = Response { complete_version: complete.0, ..Response::default() };
-    let mut response = empty_response.clone();
-    let mut bytes = 0;
-    for entry in entries {
-        let object = decode_entry(entry)?;
+/// Takes about 1 MiB of entries.
+fn next_response(
+    entries: &mut impl Iterator<Item = Result<SchemaEntry, Status>>,
+    complete: SchemaVersion,
+) -> Result<Response, Status> {
+    let (mut response, mut bytes) = (Response { complete_version: complete.0, ..Response::default() }, 0);
+    while bytes < BATCH_BYTES
+        && let Some(entry) = entries.next().transpose()?
+    {
+        let object = decode_entry(&entry)?;
         match object.kind() {
             ObjectKind::EnforcedIndexes => response.steps.push(object),
             _ => response.objects.push(object),
         }
         bytes += entry.value.len();
-        if bytes >= BATCH_BYTES {
-            responses.push(std::mem::replace(&mut response, empty_response.clone()));
-            bytes = 0;
-        }
     }
-    // Always send at least one response, because the client needs `complete_version`.
-    if bytes > 0 || responses.is_empty() {
-        responses.push(response);
-    }
-    Ok(responses)
+    Ok(response)
 }
 
 fn decode_entry(entry: &SchemaEntry) -> Result<SchemaObject, Status> {
@@ -192,13 +199,12 @@ mod tests {
 
     #[test]
     fn large_histories_are_cut_and_empty_ones_are_answered() {
-        let entries: Vec<_> = (0..5).map(|id| entry(id, BATCH_BYTES / 2)).collect();
-        let responses = to_responses(&entries, SchemaVersion(9)).unwrap();
-        assert!(responses.len() > 1);
-        let ids: Vec<i64> = responses.iter().flat_map(|r| &r.objects).map(|o| o.id).collect();
-        assert_eq!(ids, [0, 1, 2, 3, 4]);
-        let empty_response = to_responses(&[], SchemaVersion(9)).unwrap();
-        assert_eq!((empty_response.len(), empty_response[0].complete_version), (1, 9));
+        let mut entries = (0..5).map(|id| Ok(entry(id, BATCH_BYTES / 2)));
+        for expected in [&[0, 1][..], &[2, 3], &[4], &[]] {
+            let response = next_response(&mut entries, SchemaVersion(9)).unwrap();
+            assert_eq!(Vec::from_iter(response.objects.iter().map(|o| o.id)), expected);
+            assert_eq!(response.complete_version, 9);
+        }
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Our own service, `store.v1.Store`.
+//! Our own services, `store.v1.Store` and `store.v1.Tables`.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use binlog_index::possible_duplicates;
 use binlog_proto::store as wire;
 use binlog_proto::store::store_server::Store as Service;
 use binlog_types::SchemaVersion;
-use futures::stream::{self, try_unfold};
+use futures::stream::{TryStreamExt as _, try_unfold};
 use tonic::{Code, Request, Response, Status};
 
 use super::pump::Responses;
@@ -16,7 +16,7 @@ use crate::context::SharedContext;
 use crate::settings::checked::Settings;
 
 const PROTOCOL_VERSION: u32 = 1;
-const FEATURES: [&str; 3] = ["scan", "schema", "selection"];
+const FEATURES: [&str; 4] = ["scan", "schema", "selection", "tables"];
 /// How many prewrites without an outcome `Stats` lists.
 const MAX_LISTED_UNRESOLVED: usize = 1000;
 
@@ -123,8 +123,8 @@ impl Service for StoreService {
     ) -> Result<Response<Self::SchemaStream>, Status> {
         let request = request.into_inner();
         self.check_cluster(request.cluster_id)?;
-        let responses = schema::read(&self.context, &request).await?;
-        Ok(Response::new(Box::pin(stream::iter(responses.into_iter().map(Ok)))))
+        let responses = schema::read(&self.context, &request, None).await?;
+        Ok(Response::new(Box::pin(responses.map_ok(|response| response.schema.unwrap_or_default()))))
     }
 
     async fn stats(
@@ -197,4 +197,24 @@ impl Service for StoreService {
             Err(error) => Err(Status::unavailable(error.to_string())),
         }
     }
+}
+
+#[tonic::async_trait]
+impl wire::tables_server::Tables for StoreService {
+    type SelectedSchemaStream = Responses<wire::SelectedSchemaResponse>;
+
+    async fn selected_schema(
+        &self,
+        request: Request<wire::SelectedSchemaRequest>,
+    ) -> Result<Response<Self::SelectedSchemaStream>, Status> {
+        let wire::SelectedSchemaRequest { schema, tables } = request.into_inner();
+        let request = schema.unwrap_or_default();
+        self.check_cluster(request.cluster_id)?;
+        Ok(Response::new(schema::read(&self.context, &request, Some(table_filter(tables)?)).await?))
+    }
+}
+
+fn table_filter(tables: Option<wire::TableSelection>) -> Result<binlog_catalog::TableFilter, Status> {
+    let selection = binlog_index::Selection::from_wire(&wire::Selection { tables, ..Default::default() });
+    Ok(selection.map_err(Status::invalid_argument)?.tables)
 }

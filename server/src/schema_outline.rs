@@ -1,0 +1,211 @@
+//! Decides which objects of the schema history a reader gets, without reading them from the store each time.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use binlog_catalog::{TableFilter, precedes_start};
+use binlog_index::object_name;
+use binlog_proto::store::{ObjectKind, SchemaObject};
+use binlog_storage::{Error, SchemaId, Store};
+use binlog_types::{CommitTs, SchemaVersion};
+use parking_lot::Mutex;
+use prost::Message as _;
+
+const TABLE: u8 = ObjectKind::Table as u8;
+const JOB: u8 = ObjectKind::Job as u8;
+
+/// The stored schema objects without their JSON.
+#[derive(Debug, Default)]
+pub(crate) struct SchemaOutline(Mutex<BTreeMap<SchemaId, Summary>>);
+
+/// The default stands for an entry that cannot be decoded.
+#[derive(Debug, Default)]
+struct Summary {
+    is_readable: bool,
+    dropped: bool,
+    parent_id: i64,
+    finished_ts: u64,
+    name: Option<Box<str>>,
+}
+
+/// What a reader asks for. See `SchemaRequest` in `store.proto`.
+#[derive(Debug)]
+pub(crate) struct Wanted {
+    pub(crate) after: SchemaVersion,
+    pub(crate) base: (SchemaVersion, CommitTs),
+    pub(crate) tables: Option<TableFilter>,
+}
+
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Chosen {
+    /// In order.
+    pub(crate) objects: Vec<SchemaId>,
+    pub(crate) omitted_tables: Vec<i64>,
+    pub(crate) omitted_jobs: Vec<i64>,
+}
+
+type Entry<'a> = (&'a SchemaId, &'a Summary);
+
+impl SchemaOutline {
+    /// Reads the objects that are new, so that the next reader need not wait for that. It stops early if `is_stopped`.
+    pub(crate) fn prepare(&self, store: &Store, is_stopped: impl Fn() -> bool) -> Result<(), Error> {
+        let last = self.0.lock().last_key_value().map_or(-1, |(id, _)| id.schema_version.0);
+        for ids in store.schema_ids(SchemaVersion(last))?.chunks(1000).take_while(|_| !is_stopped()) {
+            add_missing(&mut self.0.lock(), store, ids)?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn choose(&self, store: &Store, wanted: &Wanted) -> Result<Chosen, Error> {
+        let mut known = self.0.lock();
+        let ids = store.schema_ids(wanted.after)?;
+        let Some(first) = ids.first() else { return Ok(Chosen::default()) };
+        if !known.range(first..).map(|(id, _)| id).eq(&ids) {
+            known.extract_if(first.., |id, _| ids.binary_search(id).is_err()).for_each(drop);
+            add_missing(&mut known, store, &ids)?;
+        }
+        let (mut entries, mut chosen) = (Vec::from_iter(known.range(first..)), Chosen::default());
+        if let Some(tables) = wanted.tables.as_ref().filter(|_| wanted.after.0 < 0) {
+            entries = without_other_tables(&entries, tables, &mut chosen);
+        }
+        Ok(Chosen { objects: without_superseded(&entries, wanted.base), ..chosen })
+    }
+
+    /// Forgets what GC has deleted.
+    pub(crate) fn forget_deleted(&self, store: &Store) -> Result<(), Error> {
+        let mut known = self.0.lock();
+        let ids = store.schema_ids(SchemaVersion(-1))?;
+        known.retain(|id, _| ids.binary_search(id).is_ok());
+        Ok(())
+    }
+}
+
+fn add_missing(
+    known: &mut BTreeMap<SchemaId, Summary>,
+    store: &Store,
+    ids: &[SchemaId],
+) -> Result<(), Error> {
+    for id in ids {
+        if !known.contains_key(id)
+            && let Some(entry) = store.schema_entry(*id)?
+        {
+            let summary = SchemaObject::decode(entry.value).map(|object| {
+                let SchemaObject { dropped, parent_id, finished_ts, .. } = object;
+                let name = if id.kind == JOB { None } else { object_name(&object).map(Box::from) };
+                Summary { is_readable: true, dropped, parent_id, finished_ts, name }
+            });
+            known.insert(*id, summary.unwrap_or_default());
+        }
+    }
+    Ok(())
+}
+
+/// Leaves out the tables that never had a selected name, unless a DDL has changed them together with an object that stays.
+/// Also leaves out the jobs of versions of which nothing else stays.
+fn without_other_tables<'a>(
+    entries: &[Entry<'a>],
+    tables: &TableFilter,
+    chosen: &mut Chosen,
+) -> Vec<Entry<'a>> {
+    let databases = entries.iter().filter(|(id, _)| id.kind == ObjectKind::Database as u8);
+    // TiDB cannot rename a database.
+    let databases: BTreeMap<i64, &str> =
+        databases.filter_map(|(id, object)| Some((id.id, object.name.as_deref()?))).collect();
+    let is_selected = |(_, table): &Entry<'_>| {
+        let name = databases.get(&table.parent_id).zip(table.name.as_deref());
+        !table.dropped && name.is_none_or(|(database, name)| tables.allows(database, name))
+    };
+    let mut kept: BTreeSet<i64> = entries
+        .iter()
+        .filter(|entry| entry.0.kind == TABLE && is_selected(entry))
+        .map(|(id, _)| id.id)
+        .collect();
+    let versions = || entries.chunk_by(|a, b| a.0.schema_version == b.0.schema_version);
+    let tables_of = |version: &'_ [Entry<'a>]| {
+        Vec::from_iter(version.iter().filter(|(id, _)| id.kind == TABLE).map(|(id, _)| id.id))
+    };
+    // An exchange of a partition ties tables together. It always drops an id.
+    for version in versions().filter(|version| version.iter().any(|(_, object)| object.dropped)) {
+        let ids = tables_of(version);
+        if ids.iter().any(|id| kept.contains(id)) {
+            kept.extend(ids);
+        }
+    }
+    let mut rest = Vec::new();
+    for version in versions() {
+        let is_omitted = |id: &SchemaId| id.kind == TABLE && !kept.contains(&id.id);
+        let omits_job = version[0].0.schema_version.0 > 0
+            && version[0].0.kind == TABLE
+            && version.iter().all(|(id, _)| id.kind >= JOB || is_omitted(id));
+        for (id, object) in version {
+            match id.kind {
+                JOB if omits_job => chosen.omitted_jobs.push(id.id),
+                _ if is_omitted(id) => chosen.omitted_tables.push(id.id),
+                _ => rest.push((*id, *object)),
+            }
+        }
+    }
+    rest
+}
+
+/// Of the versions before the reader's start, keeps only the last one of each object, and neither jobs nor dropped objects.
+fn without_superseded(entries: &[Entry<'_>], (version, ts): (SchemaVersion, CommitTs)) -> Vec<SchemaId> {
+    let has_start = version.0 > 0 || ts > CommitTs::ZERO;
+    let mut next_is_old = HashMap::new();
+    let needed = entries.iter().rev().filter(|(id, summary)| {
+        let (kind, schema_version, finished_ts) = (id.kind.into(), id.schema_version.0, summary.finished_ts);
+        let object = SchemaObject { kind, schema_version, finished_ts, ..SchemaObject::default() };
+        // The reader gets an unreadable entry, and with it an error that names it.
+        let is_old = has_start && summary.is_readable && precedes_start(&object, version, ts);
+        let is_superseded = id.kind == JOB || next_is_old.insert((id.kind, id.id), is_old) == Some(true);
+        !(is_old && (is_superseded || summary.dropped))
+    });
+    let mut ids: Vec<SchemaId> = needed.map(|(id, _)| **id).collect();
+    ids.reverse();
+    ids
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reader_gets_the_tables_that_ever_had_its_name_and_those_tied_to_them() {
+        let database = ObjectKind::Database as u8;
+        // (version, kind, id, name). A table without a name is dropped.
+        let history = [
+            (0, database, 1, "shop"),
+            (0, TABLE, 10, "other"),
+            (0, TABLE, 11, "next"),
+            (0, TABLE, 12, "plain"),
+            (1, TABLE, 13, "more"),
+            (1, JOB, 101, ""),
+            (2, TABLE, 11, "orders"),
+            (2, JOB, 102, ""),
+            (3, TABLE, 11, "orders"),
+            (3, TABLE, 12, ""),
+            (3, TABLE, 14, "plain"),
+            (3, JOB, 103, ""),
+            (4, JOB, 104, ""),
+        ];
+        let known: BTreeMap<_, _> = history
+            .into_iter()
+            .map(|(version, kind, id, name)| {
+                let dropped = kind == TABLE && name.is_empty();
+                let summary = Summary {
+                    is_readable: true,
+                    dropped,
+                    parent_id: 1,
+                    finished_ts: 0,
+                    name: Some(name.into()),
+                };
+                (SchemaId { schema_version: SchemaVersion(version), kind, id }, summary)
+            })
+            .collect();
+        let filter = TableFilter::new(&[], &[("shop".into(), "orders".into())], &[], &[]).unwrap();
+        let mut chosen = Chosen::default();
+        let rest = without_other_tables(&Vec::from_iter(&known), &filter, &mut chosen);
+        assert_eq!((chosen.omitted_tables, chosen.omitted_jobs, rest.len()), (vec![10, 13], vec![101], 10));
+        let late = without_superseded(&rest, (SchemaVersion(3), CommitTs::ZERO));
+        assert_eq!(Vec::from_iter(late.iter().map(|id| id.id)), [1, 11, 14, 104]);
+    }
+}
