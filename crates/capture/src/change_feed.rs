@@ -145,8 +145,7 @@ impl ChangeFeed {
         Ok(())
     }
 
-    /// Returns the commit_ts up to which all transactions are known. It never falls. This visits all regions, so do not
-    /// call it for each message.
+    /// Returns the commit_ts up to which all transactions are known. Only new ranges make it fall.
     pub fn resolved(&self) -> CommitTs {
         self.coverage.resolved()
     }

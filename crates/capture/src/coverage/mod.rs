@@ -9,11 +9,12 @@
 mod pause;
 mod pieces;
 mod subscription;
+mod tally;
 
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::time::Duration;
 
 use binlog_proto::metapb::RegionEpoch;
@@ -23,6 +24,7 @@ use self::pause::pause;
 use self::pieces::{Pieces, Waiting};
 pub use self::subscription::Region;
 use self::subscription::{LockCheck, State, Subscription};
+use self::tally::Tally;
 use crate::key_range::KeyRange;
 
 /// How many scans to request from a store at once. TiKV runs six at a time, and refuses them if too many wait.
@@ -38,8 +40,10 @@ const LOCK_PAUSE: Duration = Duration::from_secs(10);
 /// How many regions are searched for locks at once.
 const MAX_LOCK_CHECKS: usize = 16;
 
-/// How often to look for new actions. This visits all regions.
+/// How often to look for new actions.
 const PLAN_INTERVAL: Duration = Duration::from_millis(20);
+/// The search for silent regions and for locks visits all regions. It then pauses this long for each.
+const SWEEP_PAUSE: Duration = Duration::from_micros(10);
 
 /// What the caller must do.
 #[derive(Clone, Debug, PartialEq)]
@@ -99,7 +103,15 @@ pub(crate) enum End {
     Moved,
 }
 
-#[derive(Debug)]
+/// The scans that a store runs, and those that wait.
+#[derive(Debug, Default)]
+struct Scans {
+    running: usize,
+    /// The time at which each is due, and its region.
+    planned: BTreeSet<(Duration, u64)>,
+}
+
+#[derive(Debug, Default)]
 pub(crate) struct Coverage {
     pieces: Pieces,
     /// By the region's id.
@@ -111,24 +123,23 @@ pub(crate) struct Coverage {
     actions: VecDeque<Action>,
     /// When to look for new actions.
     plan_at: Duration,
+    /// When to visit all regions.
+    sweep_at: Duration,
+    /// By the store's id.
+    scans: BTreeMap<u64, Scans>,
+    tally: Tally,
 }
 
 impl Coverage {
     pub(crate) fn new(ranges: Vec<KeyRange>, after: CommitTs) -> Self {
-        Coverage {
-            pieces: Pieces::new(ranges, after),
-            subscriptions: BTreeMap::new(),
-            request_ids: HashMap::new(),
-            asked: None,
-            actions: VecDeque::new(),
-            plan_at: Duration::ZERO,
-        }
+        let mut coverage = Coverage::default();
+        coverage.pieces.add(ranges, after);
+        coverage
     }
 
-    /// Returns the commit_ts up to which everything has arrived. It never falls. This visits all regions.
+    /// Returns the commit_ts up to which everything has arrived.
     pub(crate) fn resolved(&self) -> CommitTs {
-        let subscribed = self.subscriptions.values().map(|subscription| subscription.resolved);
-        subscribed.chain(self.pieces.resolved()).min().unwrap_or_default()
+        self.tally.lowest().into_iter().chain(self.pieces.resolved()).min().unwrap_or_default()
     }
 
     pub(crate) fn waits_for(&self) -> String {
@@ -170,6 +181,8 @@ impl Coverage {
     fn plan(&mut self, region: Region, range: KeyRange, waiting: Waiting, at: Duration) {
         let request_id = self.request_ids.entry(region.id).or_default();
         *request_id += 1;
+        self.tally.add(waiting.resolved);
+        self.scans.entry(region.store).or_default().planned.insert((at, region.id));
         let subscription = Subscription {
             range,
             request_id: *request_id,
@@ -194,6 +207,7 @@ impl Coverage {
     /// TiKV has sent all older changes of the region.
     pub(crate) fn scan_ended(&mut self, region: u64, now: Duration) {
         if let Some(subscription) = self.subscriptions.get_mut(&region) {
+            end_scan(&mut self.scans, subscription);
             subscription.state = State::Live;
             subscription.alive_at = now;
             subscription.locks = LockCheck::Due { at: now + LOCK_AGE };
@@ -205,6 +219,8 @@ impl Coverage {
         if let Some(subscription) = self.subscriptions.get_mut(&region)
             && resolved > subscription.resolved
         {
+            self.tally.remove(subscription.resolved);
+            self.tally.add(resolved);
             subscription.resolved = resolved;
             subscription.failures = 0;
             subscription.has_open_transaction = false;
@@ -229,6 +245,8 @@ impl Coverage {
     /// TiKV has ended the subscription.
     pub(crate) fn ended(&mut self, region: u64, end: End, now: Duration) {
         let Some(subscription) = self.subscriptions.remove(&region) else { return };
+        end_scan(&mut self.scans, &subscription);
+        self.tally.remove(subscription.resolved);
         let Subscription { mut region, range, resolved, failures, .. } = subscription;
         let failures = failures.saturating_add(1);
         let mut ask_at = now + pause(failures, region.id);
@@ -285,6 +303,10 @@ impl Coverage {
             self.asked = self.pieces.to_ask(now);
             self.actions.extend(self.asked.clone().map(Action::FindRegions));
         }
+        if now < self.sweep_at {
+            return self.subscribe(now);
+        }
+        self.sweep_at = now + SWEEP_PAUSE * u32::try_from(self.subscriptions.len()).unwrap_or(u32::MAX);
         for region in self.silent(now) {
             tracing::info!(region, "a region has sent nothing for a long time; subscribing it again");
             self.renew(region, now);
@@ -307,15 +329,14 @@ impl Coverage {
     }
 
     fn subscribe(&mut self, now: Duration) {
-        let mut scans: HashMap<u64, usize> = HashMap::new();
-        for subscription in self.subscriptions.values().filter(|s| s.state == State::Scanning) {
-            *scans.entry(subscription.region.store).or_default() += 1;
-        }
-        for subscription in self.subscriptions.values_mut() {
-            let Subscription { region, range, request_id, resolved, .. } = subscription;
-            let scans = scans.entry(region.store).or_default();
-            if matches!(subscription.state, State::Planned { at } if at <= now) && *scans < MAX_SCANS {
-                *scans += 1;
+        for scans in self.scans.values_mut() {
+            while scans.running < MAX_SCANS && scans.planned.first().is_some_and(|(at, _)| *at <= now) {
+                let due = scans.planned.pop_first();
+                let Some(subscription) = due.and_then(|(_, id)| self.subscriptions.get_mut(&id)) else {
+                    continue;
+                };
+                let Subscription { region, range, request_id, resolved, .. } = subscription;
+                scans.running += 1;
                 self.actions.push_back(Action::Subscribe(Request {
                     store: region.store,
                     region: region.id,
@@ -348,5 +369,15 @@ impl Coverage {
                 through: Ts::compose(subscription.resolved.ts().physical() + age, 0),
             });
         }
+    }
+}
+
+/// Frees the place that a subscription has among the scans of its store.
+fn end_scan(scans: &mut BTreeMap<u64, Scans>, subscription: &Subscription) {
+    let scans = scans.entry(subscription.region.store).or_default();
+    match subscription.state {
+        State::Planned { at } => _ = scans.planned.remove(&(at, subscription.region.id)),
+        State::Scanning => scans.running -= 1,
+        State::Live => {}
     }
 }

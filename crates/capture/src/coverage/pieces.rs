@@ -2,7 +2,7 @@
 //!
 //! Regions split and merge, so pieces are cut and joined when a region takes them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::time::Duration;
 
@@ -12,8 +12,12 @@ use bytes::Bytes;
 use super::pause::pause;
 use crate::key_range::KeyRange;
 
-#[derive(Debug)]
-pub(super) struct Pieces(BTreeMap<Bytes, Piece>);
+#[derive(Debug, Default)]
+pub(super) struct Pieces {
+    by_start: BTreeMap<Bytes, Piece>,
+    /// The starts of those without a subscription.
+    waiting: BTreeSet<Bytes>,
+}
 
 #[derive(Debug)]
 struct Piece {
@@ -34,21 +38,28 @@ pub(super) struct Waiting {
 }
 
 impl Pieces {
-    pub(super) fn new(ranges: Vec<KeyRange>, after: CommitTs) -> Self {
-        let waiting = Waiting { resolved: after, failures: 0, ask_at: Duration::ZERO };
-        let piece = |range: KeyRange| (range.start, Piece { end: range.end, waiting: Some(waiting) });
-        Pieces(ranges.into_iter().map(piece).collect())
+    /// Adds ranges that overlap no piece and no subscription.
+    pub(super) fn add(&mut self, ranges: Vec<KeyRange>, after: CommitTs) {
+        let waiting = Some(Waiting { resolved: after, failures: 0, ask_at: Duration::ZERO });
+        for KeyRange { start, end } in ranges {
+            self.waiting.insert(start.clone());
+            self.by_start.insert(start, Piece { end, waiting });
+        }
+    }
+
+    fn waiting(&self) -> impl DoubleEndedIterator<Item = (&Bytes, &Piece)> {
+        self.waiting.iter().map(|start| (start, &self.by_start[start]))
     }
 
     /// Returns the lowest resolved timestamp of all pieces without a subscription.
     pub(super) fn resolved(&self) -> Option<CommitTs> {
-        self.0.values().filter_map(|piece| piece.waiting).map(|waiting| waiting.resolved).min()
+        self.waiting().filter_map(|(_, piece)| piece.waiting).map(|waiting| waiting.resolved).min()
     }
 
     /// Returns a range from the first to the last piece for which PD should be asked now.
     pub(super) fn to_ask(&self, now: Duration) -> Option<KeyRange> {
         let is_due = |piece: &Piece| piece.waiting.is_some_and(|waiting| waiting.ask_at <= now);
-        let mut due = self.0.iter().filter(|(_, piece)| is_due(piece));
+        let mut due = self.waiting().filter(|(_, piece)| is_due(piece));
         let (start, first) = due.next()?;
         let (_, last) = due.next_back().unwrap_or((start, first));
         Some(KeyRange { start: start.clone(), end: last.end.clone() })
@@ -58,7 +69,7 @@ impl Pieces {
     /// `None` if there are none, or if a piece still has a subscription: that one has not noticed yet that its
     /// region has changed.
     pub(super) fn take(&mut self, region: &KeyRange) -> Option<(KeyRange, Waiting)> {
-        if self.starts_in(region).iter().any(|start| self.0[start].waiting.is_none()) {
+        if self.starts_in(region).iter().any(|start| self.by_start[start].waiting.is_none()) {
             return None;
         }
         self.cut(&region.start);
@@ -66,7 +77,8 @@ impl Pieces {
         let mut together: Option<Waiting> = None;
         let mut ranges: Vec<KeyRange> = Vec::new();
         for start in self.starts_in(region) {
-            let Some(Piece { end, waiting: Some(waiting) }) = self.0.remove(&start) else { continue };
+            let Some(Piece { end, waiting: Some(waiting) }) = self.by_start.remove(&start) else { continue };
+            self.waiting.remove(&start);
             let together = together.get_or_insert(waiting);
             together.resolved = together.resolved.min(waiting.resolved);
             together.failures = together.failures.max(waiting.failures);
@@ -77,13 +89,15 @@ impl Pieces {
             }
         }
         let range = KeyRange { start: ranges.first()?.start.clone(), end: ranges.last()?.end.clone() };
-        self.0.extend(ranges.into_iter().map(|range| (range.start, Piece { end: range.end, waiting: None })));
+        self.by_start
+            .extend(ranges.into_iter().map(|range| (range.start, Piece { end: range.end, waiting: None })));
         Some((range, together?))
     }
 
     /// Takes all pieces in `range` away from their subscription.
     pub(super) fn release(&mut self, range: &KeyRange, waiting: Waiting) {
-        for (_, piece) in self.0.range_mut(range.start.clone()..range.end.clone()) {
+        for (start, piece) in self.by_start.range_mut(range.start.clone()..range.end.clone()) {
+            self.waiting.insert(start.clone());
             piece.waiting = Some(waiting);
         }
     }
@@ -91,7 +105,7 @@ impl Pieces {
     /// Postpones the next request for the pieces in `range` that are due, but still wait.
     pub(super) fn postpone(&mut self, range: &KeyRange, now: Duration) {
         for start in self.starts_in(range) {
-            let waiting = self.0.get_mut(&start).and_then(|piece| piece.waiting.as_mut());
+            let waiting = self.by_start.get_mut(&start).and_then(|piece| piece.waiting.as_mut());
             if let Some(waiting) = waiting.filter(|waiting| waiting.ask_at <= now) {
                 waiting.failures = waiting.failures.saturating_add(1);
                 waiting.ask_at = now + pause(waiting.failures, 0);
@@ -101,7 +115,7 @@ impl Pieces {
 
     /// Returns the starts of all pieces that overlap `range`, in order.
     fn starts_in(&self, range: &KeyRange) -> Vec<Bytes> {
-        let before_end = self.0.range::<[u8], _>((Unbounded, Excluded(range.end.as_ref())));
+        let before_end = self.by_start.range::<[u8], _>((Unbounded, Excluded(range.end.as_ref())));
         let overlapping = before_end.rev().take_while(|(_, piece)| piece.end > range.start);
         let mut starts: Vec<Bytes> = overlapping.map(|(start, _)| start.clone()).collect();
         starts.reverse();
@@ -109,13 +123,17 @@ impl Pieces {
     }
 
     fn last_before(&mut self, key: &Bytes) -> Option<&mut Piece> {
-        self.0.range_mut::<[u8], _>((Unbounded, Excluded(key.as_ref()))).next_back().map(|(_, piece)| piece)
+        self.by_start
+            .range_mut::<[u8], _>((Unbounded, Excluded(key.as_ref())))
+            .next_back()
+            .map(|(_, piece)| piece)
     }
 
     /// Cuts the piece that contains `key` and does not start with it.
     fn cut(&mut self, key: &Bytes) {
         let Some(piece) = self.last_before(key).filter(|piece| piece.end > *key) else { return };
         let rest = Piece { end: std::mem::replace(&mut piece.end, key.clone()), waiting: piece.waiting };
-        self.0.insert(key.clone(), rest);
+        self.waiting.extend(rest.waiting.map(|_| key.clone()));
+        self.by_start.insert(key.clone(), rest);
     }
 }

@@ -1,0 +1,26 @@
+//! Counts the subscriptions by their resolved timestamp, so that the lowest one is known without a search.
+
+use std::collections::btree_map::{BTreeMap, Entry};
+
+use binlog_types::CommitTs;
+
+/// It stays small, because a store gives most of its regions the same timestamp.
+#[derive(Debug, Default)]
+pub(super) struct Tally(BTreeMap<CommitTs, usize>);
+
+impl Tally {
+    pub(super) fn add(&mut self, resolved: CommitTs) {
+        *self.0.entry(resolved).or_default() += 1;
+    }
+
+    pub(super) fn remove(&mut self, resolved: CommitTs) {
+        match self.0.entry(resolved) {
+            Entry::Occupied(count) if *count.get() == 1 => _ = count.remove(),
+            entry => _ = entry.and_modify(|count| *count -= 1),
+        }
+    }
+
+    pub(super) fn lowest(&self) -> Option<CommitTs> {
+        self.0.keys().next().copied()
+    }
+}
