@@ -25,6 +25,15 @@ pub(crate) struct EventFilterSettings {
 }
 
 impl EventFilterSettings {
+    /// The tables that the pumps must have.
+    pub(crate) fn needed_tables(&self) -> binlog_catalog::FilterLists {
+        let mut lists = self.table_filter.lists().clone();
+        if self.own_channel.is_some() && !(lists.do_dbs.is_empty() && lists.do_tables.is_empty()) {
+            lists.do_tables.push((LOOPBACK_MARK_SCHEMA.to_owned(), LOOPBACK_MARK_TABLE.to_owned()));
+        }
+        lists
+    }
+
     pub(crate) fn into_filter(self) -> EventFilter {
         let own_channel = self.own_channel;
         let tables = self.table_filter.clone();

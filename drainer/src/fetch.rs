@@ -80,6 +80,7 @@ async fn fetch(
         schema_source: context.cluster.schema_source.clone(),
         cluster: context.cluster.id,
         after,
+        needed_tables: Some(settings.event_filter.needed_tables()),
         memory_budget: settings.memory_budget,
         unknown_ddl: settings.unknown_ddl,
         // The original's messages have them.

@@ -47,6 +47,7 @@ pub(crate) struct Context {
     pub(crate) outcomes: Option<OutcomeClient>,
     pub(crate) watermark: WatermarkNotifier,
     pub(crate) schema: SchemaNotifier,
+    pub(crate) captured_tables: binlog_catalog::CapturedTables,
     pub(crate) schema_outline: crate::schema_outline::SchemaOutline,
     /// Why the capture does not advance. None if it does, or if the pump receives binlogs.
     pub(crate) capture_problem: Mutex<Option<String>>,

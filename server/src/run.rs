@@ -137,7 +137,7 @@ async fn start_unless_shutdown(config: Config, shutdown: &CancellationToken) -> 
         incarnation: store.incarnation(),
     };
     let node = RunningNode::new(cluster_access.registry.clone(), NodeKind::Pump, holder, NodeState::Offline)
-        .with_capture(settings.capture.is_some());
+        .with_capture(settings.capture.is_some(), capture::tables::label(&settings.captured_tables));
     let lease = tokio::select! {
         lease = node.claim_name(settings.heartbeat_interval, now) => lease.map_err(Error::cluster(REGISTER_ACTION))?,
         () = shutdown.cancelled() => return Err(Error::Interrupted),
@@ -150,6 +150,7 @@ async fn start_unless_shutdown(config: Config, shutdown: &CancellationToken) -> 
             return Err(error);
         }
     }
+    let captured_tables = capture::tables::remember(&settings.captured_tables, &store, now.into())?;
     let run_time =
         RunTime::open(&store, clock.monotonic()).map_err(Error::store("read the store's metadata"))?;
     let registry_copy = RegistryCopy::open(cluster_access.registry.clone(), store.clone())
@@ -168,6 +169,7 @@ async fn start_unless_shutdown(config: Config, shutdown: &CancellationToken) -> 
         watermark: WatermarkNotifier::new(&store),
         schema: SchemaNotifier::new(&store, clock.clone()),
         schema_outline: Default::default(),
+        captured_tables,
         capture_problem: Mutex::default(),
         metrics,
         samples: Samples::default(),
@@ -246,6 +248,7 @@ async fn open_store_for_source(
 ) -> Result<Store, Error> {
     let store = open_store(data_dir, settings, options.clone()).await?;
     capture::start::check_source(settings.capture.is_some(), &store, &cluster_access.registry).await?;
+    capture::tables::check_replicas(&settings.captured_tables, &store, &cluster_access.registry).await?;
     let (Some(capture), Some(pd), None) = (settings.capture, &cluster_access.pd, store.captured_after())
     else {
         return Ok(store);

@@ -20,6 +20,8 @@ pub(crate) struct StoreIdentity {
     pub(crate) captured_after: Option<CommitTs>,
     /// The format of the directory, see [`meta::FORMAT`].
     format: u32,
+    /// Whether the store had the feature [`meta::SOME_TABLES`] when it was opened.
+    lacks_tables: bool,
 }
 
 /// Reads and decodes an entry of `meta`; `None` if it was never stored.
@@ -53,7 +55,15 @@ impl StoreIdentity {
         uuid: StoreUuid,
         captured_after: Option<CommitTs>,
     ) -> Self {
-        StoreIdentity { cluster_id, node_id, uuid, incarnation: 0, captured_after, format: meta::FORMAT }
+        StoreIdentity {
+            cluster_id,
+            node_id,
+            uuid,
+            incarnation: 0,
+            captured_after,
+            format: meta::FORMAT,
+            lacks_tables: false,
+        }
     }
 
     /// Reads the identity of an existing store.
@@ -77,6 +87,7 @@ impl StoreIdentity {
             incarnation,
             captured_after: captured_after(db)?,
             format: stamp.format,
+            lacks_tables: stamp.required_features & meta::SOME_TABLES != 0,
         })
     }
 
@@ -85,7 +96,8 @@ impl StoreIdentity {
         meta::Stamp {
             format: meta::FORMAT,
             ignorable_features: 0,
-            required_features: if self.captured_after.is_some() { meta::CAPTURED } else { 0 },
+            required_features: self.captured_after.map_or(0, |_| meta::CAPTURED)
+                | if self.lacks_tables { meta::SOME_TABLES } else { 0 },
             uuid: self.uuid,
             cluster_id: self.cluster_id.0,
         }
@@ -98,6 +110,13 @@ impl StoreIdentity {
         batch.put(Cf::Meta, meta::CAPTURED_AFTER, &checked::encode(&meta::encode_number(after.raw())));
     }
 
+    /// Adds the entries to `batch` which say that the records lack some tables.
+    pub(crate) fn put_captured_tables(&self, description: &[u8], batch: &mut Batch<'_>) {
+        let stamp = StoreIdentity { lacks_tables: true, ..self.clone() }.stamp();
+        batch.put(Cf::Meta, meta::STAMP, &checked::encode(&stamp.encode()));
+        batch.put(Cf::Meta, meta::CAPTURED_TABLES, &checked::encode(description));
+    }
+
     /// Reads the identity, or creates it in a new store. Also increments the incarnation, and upgrades the
     /// format to the current one.
     pub(crate) fn open(db: &Db, dir: &Path, options: &Options) -> Result<Self, Error> {
@@ -107,7 +126,15 @@ impl StoreIdentity {
             Err(Error::NotAStore { .. }) => {
                 let (cluster_id, node_id) = (options.cluster_id, options.node_id.clone());
                 let (uuid, incarnation) = (random_uuid()?, 0);
-                StoreIdentity { cluster_id, node_id, uuid, incarnation, captured_after: None, format: 0 }
+                StoreIdentity {
+                    cluster_id,
+                    node_id,
+                    uuid,
+                    incarnation,
+                    captured_after: None,
+                    format: 0,
+                    lacks_tables: false,
+                }
             }
             Err(error) => return Err(error),
         };

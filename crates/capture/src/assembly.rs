@@ -47,6 +47,10 @@ impl Assembly {
         self.in_memory.contains_key(&(transaction, key.into()))
     }
 
+    pub(crate) fn writes_in_memory(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
+        self.in_memory.iter().filter_map(|((_, key), images)| Some((&**key, images.new.as_deref()?)))
+    }
+
     /// How much memory the changes take.
     pub(crate) fn memory(&self) -> usize {
         self.memory

@@ -60,6 +60,27 @@ impl Capture {
         Ok(Self::with_schema(pd, Schema::new(snapshot, None)?, snapshot.ts.into(), ranges, limit))
     }
 
+    /// Creates a capture of the tables that have a selected name. It subscribes only their rows, and follows DDLs.
+    ///
+    /// # Errors
+    /// As [`Capture::new`].
+    pub fn of_tables(
+        pd: PdClient,
+        snapshot: &SchemaSnapshot,
+        tables: TableFilter,
+        limit: MemoryLimit,
+    ) -> Result<Self, Error> {
+        let mut schema = Schema::of_tables(snapshot, tables)?;
+        if schema.selected_count() == 0 {
+            tracing::warn!(
+                "no table has a name that -db or -table selects. The pump captures such tables once they are created"
+            );
+        }
+        let tables = schema.take_new_ids(std::iter::empty()).into_iter().map(KeyRange::of_table);
+        let ranges = [KeyRange::of_schema()].into_iter().chain(tables).collect();
+        Ok(Self::with_schema(pd, schema, snapshot.ts.into(), ranges, limit))
+    }
+
     /// Sets how long a lock must have been expired before the capture rolls its transaction back. The default is
     /// [`ROLLBACK_AFTER`](binlog_cluster::ROLLBACK_AFTER).
     #[must_use]
@@ -99,7 +120,13 @@ impl Capture {
         while self.recorder.complete_through() >= self.subscriber.resolved {
             self.subscriber.wait().await?;
         }
-        self.recorder.next_batch(&mut self.subscriber.feed, self.subscriber.resolved)
+        let batch = self.recorder.next_batch(&mut self.subscriber.feed, self.subscriber.resolved)?;
+        if self.recorder.schema.has_new_ids() {
+            let ids = self.recorder.schema.take_new_ids(self.subscriber.feed.waiting_writes());
+            self.subscriber
+                .add_ranges(ids.into_iter().map(KeyRange::of_table).collect(), batch.complete_through);
+        }
+        Ok(batch)
     }
 
     /// Says in words what the capture waits for.
@@ -131,5 +158,5 @@ pub async fn ranges_of_tables(
     while capture.recorder.complete_through() < through {
         capture.next().await?;
     }
-    Ok(ranges(capture.recorder.schema().selected_ids()))
+    Ok(ranges(capture.recorder.schema.selected_ids()))
 }

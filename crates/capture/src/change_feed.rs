@@ -164,6 +164,22 @@ impl ChangeFeed {
         self.assembly.next(resolved).map_err(|source| self.file_error(source))
     }
 
+    /// Also reads the changes above `after` in these new, sorted ranges. Changes of their neighbours may come again.
+    pub(crate) fn add_ranges(&mut self, ranges: Vec<KeyRange>, after: CommitTs, now: Duration) {
+        self.filter.add(&ranges);
+        self.coverage.add(ranges, after, now);
+    }
+
+    /// Takes back the last result of [`next_change`](Self::next_change).
+    pub(crate) fn put_back(&mut self, change: Change) {
+        self.assembly.add(change);
+    }
+
+    /// The keys and new values of the changes that wait in memory.
+    pub(crate) fn waiting_writes(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
+        self.assembly.writes_in_memory()
+    }
+
     fn file_error(&self, source: io::Error) -> Error {
         Error::TemporaryFile { directory: self.limit.directory.clone(), source }
     }

@@ -80,6 +80,11 @@ impl KeyFilter {
         KeyFilter { ranges, encoded: Vec::new() }
     }
 
+    pub(crate) fn add(&mut self, ranges: &[KeyRange]) {
+        self.ranges.extend_from_slice(ranges);
+        self.ranges.sort_by(|a, b| a.start.cmp(&b.start));
+    }
+
     /// Whether to read this key, which is not encoded. Index entries only repeat what is in the rows.
     pub(crate) fn matches(&mut self, key: &[u8]) -> bool {
         if key.first() == Some(&b't') && key.get(9..11) == Some(b"_i") {

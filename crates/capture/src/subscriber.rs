@@ -99,6 +99,16 @@ impl Subscriber {
         self.handle_inputs(None)
     }
 
+    /// See [`ChangeFeed::add_ranges`].
+    pub(crate) fn add_ranges(&mut self, ranges: Vec<crate::key_range::KeyRange>, after: CommitTs) {
+        let now = self.started.elapsed();
+        self.feed.add_ranges(ranges, after, now);
+        self.resolved = self.feed.resolved();
+        while let Some(action) = self.feed.next_action(now) {
+            self.execute(action, now);
+        }
+    }
+
     fn handle_inputs(&mut self, mut first: Option<Input>) -> Result<(), Error> {
         let now = self.started.elapsed();
         let (mut bytes, mut has_resolved_ts) = (0, false);

@@ -41,7 +41,7 @@ pub struct FilterLists {
     pub ignore_tables: Vec<(String, String)>,
 }
 
-fn pattern(text: &str) -> Result<Regex, regex::Error> {
+pub(crate) fn pattern(text: &str) -> Result<Regex, regex::Error> {
     let pattern = match text.strip_prefix('~') {
         Some(regex) => regex.to_owned(),
         None => format!("^{}$", regex::escape(text)),

@@ -9,6 +9,7 @@
 
 #[doc(hidden)]
 pub mod accidents;
+mod captured;
 pub mod codec;
 #[doc(hidden)]
 pub mod ddl;
@@ -28,6 +29,7 @@ pub mod sql;
 mod tidb_clauses;
 mod value;
 
+pub use captured::{CapturedTables, TableList};
 pub use codec::{JsonBinary, TimeKind};
 pub use error::Error;
 pub use filter::{FilterLists, NamePattern, SYSTEM_SCHEMAS, TableFilter, wildcard_pattern};

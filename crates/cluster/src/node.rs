@@ -176,6 +176,20 @@ impl NodeStatus {
         self
     }
 
+    /// Adds the tables to which a pump limits its capture.
+    #[must_use]
+    pub fn with_captured_tables(mut self, tables: Option<&str>) -> Self {
+        if let Some(tables) = tables {
+            self.label.get_or_insert_default()["labels"]["tables"] = tables.into();
+        }
+        self
+    }
+
+    /// The tables to which this pump limits its capture. `None`: it has all.
+    pub fn captured_tables(&self) -> Option<&str> {
+        self.label.as_ref()?.pointer("/labels/tables")?.as_str()
+    }
+
     /// Whether this pump captures from TiKV. Such pumps are replicas: each has all transactions.
     pub fn captures(&self) -> bool {
         self.label

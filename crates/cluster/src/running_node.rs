@@ -23,18 +23,26 @@ pub struct RunningNode {
     registry: Registry,
     state: watch::Sender<NodeState>,
     captures: bool,
+    captured_tables: Option<String>,
 }
 
 impl RunningNode {
     /// Creates a node that is not in the registry yet.
     pub fn new(registry: Registry, kind: NodeKind, holder: LeaseHolder, state: NodeState) -> Self {
-        RunningNode { kind, holder, registry, state: watch::Sender::new(state), captures: false }
+        RunningNode {
+            kind,
+            holder,
+            registry,
+            state: watch::Sender::new(state),
+            captures: false,
+            captured_tables: None,
+        }
     }
 
-    /// Sets whether the node's entry says that it is a pump that captures from TiKV.
+    /// Sets whether the node's entry says that it is a pump that captures from TiKV, and which tables.
     #[must_use]
-    pub fn with_capture(self, captures: bool) -> Self {
-        RunningNode { captures, ..self }
+    pub fn with_capture(self, captures: bool, captured_tables: Option<String>) -> Self {
+        RunningNode { captures, captured_tables, ..self }
     }
 
     /// The node's name.
@@ -83,7 +91,11 @@ impl RunningNode {
         };
         let owner = self.holder.owner.as_str();
         let status = status.owned_by(owner);
-        let status = if self.captures { status.capturing() } else { status };
+        let status = if self.captures {
+            status.capturing().with_captured_tables(self.captured_tables.as_deref())
+        } else {
+            status
+        };
         let replaced = self.registry.put(self.kind, &status).await?;
         Ok(replaced.filter(|entry| entry.owner() != Some(owner)))
     }

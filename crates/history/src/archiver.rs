@@ -8,7 +8,7 @@ use binlog_types::{CommitTs, Gap, GapReason, KnownPumps, Range};
 
 use crate::catalog::{self, Catalog, Listed};
 use crate::history::SharedArchive;
-use crate::manifest::{FORMAT, Manifest, SchemaFile};
+use crate::manifest::{FORMAT, FORMAT_OF_SOME_TABLES, Manifest, SchemaFile};
 use crate::names::{Kind, Name};
 use crate::schema::SchemaHistory;
 use crate::snapshot::NOT_ARCHIVED;
@@ -63,6 +63,7 @@ impl Archiver {
                     cluster_id: store.cluster_id(),
                     node_id: store.node_id(),
                     captured_after: store.captured_after(),
+                    captured_tables: Default::default(),
                     range: Range { after: store.safe_point(), through: store.safe_point() },
                     begins_after: CommitTs::ZERO,
                     is_final: false,
@@ -122,7 +123,10 @@ impl Archiver {
         let peers_polled_at = self.history.peers_polled_at();
         let peers = store.get_meta(KnownPumps::STORE_KEY)?;
         let peers = peers.as_deref().and_then(KnownPumps::from_bytes).unwrap_or_default();
+        let captured_tables = self.history.captured_tables()?;
         let mut manifest = Manifest {
+            format: if captured_tables.is_everything() { FORMAT } else { FORMAT_OF_SOME_TABLES },
+            captured_tables,
             number: self.manifest.number + 1,
             node_id: store.node_id(),
             range: Range {

@@ -36,6 +36,7 @@ fn no_manifest_makes_a_reader_panic() {
         cluster_id: ClusterId(1),
         node_id: node_id.clone(),
         captured_after: Some(CommitTs::new(2)),
+        captured_tables: Default::default(),
         range: range(10, 50),
         begins_after: CommitTs::new(5),
         is_final: false,

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use binlog_bucket::Bucket;
+use binlog_catalog::CapturedTables;
 use binlog_index::IndexDirectory;
 use binlog_storage::Store;
 use binlog_types::{CommitTs, REGISTRATION_TS_KEY, Range};
@@ -40,6 +41,19 @@ pub(crate) struct SharedArchive {
     pub(crate) remembered: Option<Range>,
 }
 
+/// Which tables the records of a store have.
+///
+/// # Errors
+/// When the store cannot be read.
+pub fn captured_tables_of(store: &Store) -> Result<CapturedTables, binlog_storage::Error> {
+    let Some(bytes) = store.captured_after().and_then(|_| store.captured_tables().transpose()) else {
+        return Ok(CapturedTables::default());
+    };
+    let position = "the list of the captured tables".to_owned();
+    CapturedTables::from_bytes(&bytes?)
+        .map_err(|problem| binlog_storage::Error::Corrupt { position, problem })
+}
+
 impl History {
     /// The history of a store without an archive.
     pub fn new(store: Store, index: IndexDirectory) -> Self {
@@ -64,6 +78,17 @@ impl History {
     /// The store.
     pub fn store(&self) -> &Store {
         &self.store
+    }
+
+    /// Which tables the records have.
+    ///
+    /// # Errors
+    /// When the store cannot be read.
+    pub fn captured_tables(&self) -> Result<CapturedTables, binlog_storage::Error> {
+        match (captured_tables_of(&self.store)?, self.catalog()) {
+            (stored, Some(catalog)) if stored.is_everything() => Ok(catalog.manifest.captured_tables.clone()),
+            (stored, _) => Ok(stored),
+        }
     }
 
     /// The index of the store.

@@ -34,6 +34,7 @@ pub use archive::Archive;
 pub use archiver::{Archiver, Upload};
 pub use error::Error;
 pub use history::History;
+pub use history::captured_tables_of;
 pub use names::is_archive_folder;
 pub use scan::HistoryScan;
 pub use snapshot::Snapshot;

@@ -4,14 +4,16 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use binlog_bucket::Bucket;
+use binlog_catalog::CapturedTables;
 use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, SchemaVersion, Ts};
 use serde::{Deserialize, Serialize};
 
 use crate::Error;
 use crate::names::Name;
 
-/// Readers refuse later formats.
 pub(crate) const FORMAT: u32 = 1;
+/// The format of an archive that has `captured_tables`. Readers refuse later formats.
+pub(crate) const FORMAT_OF_SOME_TABLES: u32 = 2;
 /// Above this number, neighbouring gaps are merged.
 const MAX_GAPS: usize = 10_000;
 
@@ -23,6 +25,8 @@ pub(crate) struct Manifest {
     pub(crate) cluster_id: ClusterId,
     pub(crate) node_id: NodeId,
     pub(crate) captured_after: Option<CommitTs>,
+    #[serde(default, skip_serializing_if = "CapturedTables::is_everything")]
+    pub(crate) captured_tables: CapturedTables,
     /// What the archive has. Earlier records have expired, or were purged before the archive began.
     pub(crate) range: Range,
     /// The pump received its first binlog after this. 0: not known.
@@ -63,9 +67,10 @@ impl Manifest {
         };
         binlog_disk::checksum::verify(&bytes).map_err(|error| damaged(&error))?;
         let OnlyFormat { format } = serde_json::from_slice(&bytes).map_err(|error| damaged(&error))?;
-        if format > FORMAT {
-            let problem =
-                format!("it has format {format}, this version reads up to {FORMAT}: use the newer version");
+        if format > FORMAT_OF_SOME_TABLES {
+            let problem = format!(
+                "it has format {format}, this version reads up to {FORMAT_OF_SOME_TABLES}: use the newer version"
+            );
             return Err(Error::unusable(bucket, &name, problem));
         }
         serde_json::from_slice(&bytes).map_err(|error| damaged(&error))

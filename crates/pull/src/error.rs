@@ -8,6 +8,14 @@ use tonic::{Code, Status};
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
+    /// The reader needs tables that the pump has not captured.
+    #[error("pump {pump} {why}")]
+    NotCaptured {
+        /// The pump.
+        pump: NodeId,
+        /// What it has, and what to do.
+        why: String,
+    },
     /// The pump has purged binlogs of the requested range.
     #[error(
         "pump {pump}: binlogs in ({after}, {safe_point}] are purged. Copy the data again from a backup taken at {safe_point} or later, or continue without these binlogs: drainer -accept-gap={pump}:{after}-{safe_point}"

@@ -47,6 +47,8 @@ pub struct StreamOptions {
     pub through: Option<CommitTs>,
     /// What the reader looks for. Pumps then skip other records, as far as they can tell without decoding them. None: everything.
     pub selection: Option<Selection>,
+    /// The stream fails if a pump has not captured these tables. By default, it needs all. None: it takes what there is.
+    pub needed_tables: Option<binlog_catalog::FilterLists>,
     /// The reader needs neither the definitions nor the rows of other tables than these. None: it needs all definitions.
     pub only_schema_of: Option<binlog_proto::store::TableSelection>,
     /// Bytes of memory for records in flight, over all pumps. An [`EventStream`](crate::EventStream) uses a quarter of it for payloads, and
@@ -78,6 +80,7 @@ impl Default for StreamOptions {
             after: CommitTs::ZERO,
             through: None,
             selection: None,
+            needed_tables: Some(Default::default()),
             only_schema_of: None,
             memory_budget: 64 << 20,
             unknown_ddl: UnknownDdlPolicy::default(),
@@ -159,6 +162,7 @@ impl MergedStream {
                 reader_state: Arc::clone(&self.options.reader_state),
                 cluster: self.options.cluster,
                 selection: self.options.selection.clone(),
+                needed_tables: self.options.needed_tables.clone(),
                 large_message_slot: Arc::clone(&self.large_message_slot),
             };
             self.pull_tasks.insert(id, PullTaskHandle::spawn_pull(receiver, options));

@@ -50,6 +50,9 @@ impl CheckedRange {
         let mut checked = Self::open_unchecked(&RangeSettings { allow_gaps, ..settings.clone() }).await?;
         if let RangeFeed::Pumps(pumps) = &mut checked.feed {
             pumps.only_shows = true;
+            if crate::names::to_wire(&settings.tables).is_none() {
+                pumps.notes_on_tables(checked.range).for_each(|note| tracing::warn!("{note}"));
+            }
         }
         checked.check_and_wait(checked.requested_range.after, true).await?;
         for gap in checked.gaps.iter().filter(|_| !settings.allow_gaps) {
@@ -111,6 +114,9 @@ impl CheckedRange {
             self.range = Range { after: range.through, through: range.through };
             return Ok(());
         }
+        if let RangeFeed::Pumps(pumps) = &self.feed {
+            pumps.check_captured(&self.filter, range)?;
+        }
         (self.range, self.gaps) = self.feed.check(range, allow_gaps)?;
         if self.range.is_empty() {
             tracing::warn!("nothing to read: the range {} is empty", self.range);
@@ -127,6 +133,9 @@ impl CheckedRange {
     pub async fn accept_gaps(&mut self, after: CommitTs) -> Result<Vec<Error>, Error> {
         let through = self.requested_range.through;
         let range = Range { after: after.min(through), through };
+        if let RangeFeed::Pumps(pumps) = &self.feed {
+            pumps.check_captured(&self.filter, range)?;
+        }
         let (available, missing_binlogs) = self.feed.completeness(range);
         let mut errors = Vec::with_capacity(missing_binlogs.len());
         for missing in missing_binlogs {

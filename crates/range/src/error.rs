@@ -13,6 +13,9 @@ pub enum Error {
     /// The settings contradict each other or cannot be read.
     #[error("{0}")]
     InvalidSettings(String),
+    /// The reader needs tables that a pump has not captured.
+    #[error("{0}")]
+    NotCaptured(String),
     /// No binlog mentions a database or table that the user named.
     #[error("{flag}={requested}: the binlogs have no such name. {suggestion}")]
     UnknownName {

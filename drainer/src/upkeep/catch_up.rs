@@ -70,6 +70,7 @@ impl<'a> CatchUp<'a> {
             after: self.position,
             through: Some(through),
             selection: Some(Selection { tables, ..Selection::default() }),
+            needed_tables: Some(settings.event_filter.needed_tables()),
             memory_budget: MEMORY_BUDGET,
             unknown_ddl: settings.unknown_ddl,
             spool_dir: Some(settings.data_dir.clone()),

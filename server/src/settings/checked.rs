@@ -27,6 +27,7 @@ pub(crate) struct Settings {
     pub(crate) data_dir: PathBuf,
     /// None: the pump receives binlogs from TiDB.
     pub(crate) capture: Option<CaptureSettings>,
+    pub(crate) captured_tables: binlog_catalog::TableList,
     pub(crate) heartbeat_interval: Duration,
     pub(crate) retention: Retention,
     /// How long GC keeps binlogs that a drainer has not read. None: no limit.
@@ -155,6 +156,15 @@ impl Config {
                 self.cluster_dir.is_empty(),
             )
             .map_err(invalid)?,
+            captured_tables: match self.capture || self.db.is_empty() && self.table.is_empty() {
+                true => binlog_catalog::TableList::parse(&self.db, &self.table).map_err(invalid)?,
+                false => {
+                    return Err(invalid(
+                        "db or table is set, but capture is not: TiDB sends the binlogs of all tables"
+                            .to_owned(),
+                    ));
+                }
+            },
             heartbeat_interval: positive_seconds("heartbeat-interval", heartbeat_interval)?,
             retention,
             retention_limit,

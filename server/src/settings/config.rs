@@ -55,6 +55,10 @@ binlog_cli::settings! {
             /// Read the changes from TiKV 6.5 or later, instead of receiving binlogs from TiDB. The first
             /// start needs an empty data directory.
             capture: bool = switch(),
+            /// Capture only these databases. * stands for any text, ? for any character.
+            db: Vec<String> = list("DB,…").repeatable(),
+            /// Capture only these tables, for example 'crm.*'.
+            table: Vec<String> = list("DB.TABLE,…").repeatable(),
             /// The first start captures the transactions after this date or TSO. Default: the lowest
             /// checkpoint of the drainers, or else now.
             #[serde(deserialize_with = "text_or_number")]

@@ -18,8 +18,10 @@ pub(crate) const FORMAT: u32 = 3;
 /// such a store: after a crash, their readers would silently skip missing records.
 pub(crate) const CAPTURED: u64 = 1;
 
+/// Required feature: the records lack some tables, see [`CAPTURED_TABLES`]. Earlier versions would show these as unchanged.
+pub(crate) const SOME_TABLES: u64 = 2;
 /// The required features that this version knows.
-pub(crate) const KNOWN_FEATURES: u64 = CAPTURED;
+pub(crate) const KNOWN_FEATURES: u64 = CAPTURED | SOME_TABLES;
 
 pub(crate) const STAMP: &[u8] = b"stamp";
 pub(crate) const INCARNATION: &[u8] = b"incarnation";
@@ -32,6 +34,7 @@ pub(crate) const PURGED_UNREAD: &[u8] = b"unread";
 pub(crate) const OF_OTHER_PUMP: &[u8] = b"elsewhere";
 /// The commit_ts up to which the records come from binlogs. Only in stores with the feature [`CAPTURED`].
 pub(crate) const CAPTURED_AFTER: &[u8] = b"captured-after";
+pub(crate) const CAPTURED_TABLES: &[u8] = b"captured-tables";
 pub(crate) const NOT_CAPTURED: &[u8] = b"not-captured";
 pub(crate) const SCHEMA_COMPLETE: &[u8] = b"schema-complete";
 

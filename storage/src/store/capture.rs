@@ -34,6 +34,28 @@ impl Store {
         switched
     }
 
+    /// What [`Store::set_captured_tables`] has stored. `None`: the records have all tables.
+    ///
+    /// # Errors
+    /// [`Error::Corrupt`], [`Error::Internal`], [`Error::Closed`].
+    pub fn captured_tables(&self) -> Result<Option<Vec<u8>>, Error> {
+        crate::identity::read_meta(&*self.shared().db()?, crate::format::meta::CAPTURED_TABLES, |body| {
+            Ok(body.to_vec())
+        })
+    }
+
+    /// Stores the caller's description of the tables that the captured records have. From then on, versions without this
+    /// method refuse the store.
+    ///
+    /// # Errors
+    /// [`Error::Poisoned`], [`Error::ReadOnly`], [`Error::Closed`].
+    pub fn set_captured_tables(&self, description: &[u8]) -> Result<(), Error> {
+        let (shared, db) = (self.shared(), self.shared().writable_db()?);
+        let mut batch = db.batch(1 << 10);
+        shared.identity.put_captured_tables(description, &mut batch);
+        db.write(batch, crate::rocks::Durability::Synced).map_err(|error| shared.health.poison(&error))
+    }
+
     /// Begins to store captured records above `after`.
     ///
     /// Usually, `after` is the [watermark](Store::watermark). If it is higher, the records in between become a gap.

@@ -137,6 +137,19 @@ impl Coverage {
         coverage
     }
 
+    /// Also wants these sorted ranges, from `after` on. A region has one subscription, so theirs begin again.
+    pub(crate) fn add(&mut self, ranges: Vec<KeyRange>, after: CommitTs, now: Duration) {
+        let has_new_keys = |region: &&Region| {
+            let next = ranges.partition_point(|range| range.end <= region.range.start);
+            ranges.get(next).is_some_and(|range| range.start < region.range.end)
+        };
+        let regions = self.subscriptions.values().map(|subscription| &subscription.region);
+        for region in Vec::from_iter(regions.filter(has_new_keys).map(|region| region.id)) {
+            self.renew(region, now);
+        }
+        self.pieces.add(ranges, after);
+    }
+
     /// Returns the commit_ts up to which everything has arrived.
     pub(crate) fn resolved(&self) -> CommitTs {
         self.tally.lowest().into_iter().chain(self.pieces.resolved()).min().unwrap_or_default()

@@ -50,7 +50,7 @@ pub struct Batch {
 
 #[derive(Debug)]
 pub(crate) struct Recorder {
-    schema: Schema,
+    pub(crate) schema: Schema,
     pub(crate) early_jobs: EarlyJobs,
     /// The transaction whose changes are being read.
     open: Option<OpenTransaction>,
@@ -58,6 +58,10 @@ pub(crate) struct Recorder {
     ready: VecDeque<ReadyRecord>,
     /// The identity of the last finished record.
     last_id: Option<RecordId>,
+    /// The last transaction that has made new keys to subscribe. The feed repeats the changes with its commit_ts.
+    widened_by: Option<RecordId>,
+    /// The first change after that transaction. Changes of the new keys may come before it.
+    early_change: Option<Change>,
     complete_through: CommitTs,
     directory: PathBuf,
 }
@@ -88,6 +92,8 @@ impl Recorder {
             open: None,
             ready: VecDeque::new(),
             last_id: None,
+            widened_by: None,
+            early_change: None,
             complete_through: after,
             directory,
         }
@@ -97,13 +103,14 @@ impl Recorder {
         self.complete_through
     }
 
-    pub(crate) fn schema(&self) -> &Schema {
-        &self.schema
-    }
-
-    /// Converts the next changes at or below `resolved`.
+    /// Converts the next changes at or below `resolved`. Stops before the commit_ts at which the schema
+    /// [gets new keys](Schema::has_new_ids).
     pub(crate) fn next_batch(&mut self, feed: &mut ChangeFeed, resolved: CommitTs) -> Result<Batch, Error> {
-        self.convert(|| feed.next_change(resolved), resolved)
+        let batch = self.convert(|| feed.next_change(resolved), resolved)?;
+        if let Some(change) = self.early_change.take() {
+            feed.put_back(change);
+        }
+        Ok(batch)
     }
 
     fn convert(
@@ -112,7 +119,7 @@ impl Recorder {
         resolved: CommitTs,
     ) -> Result<Batch, Error> {
         let (mut batch, mut bytes) = (Batch::default(), 0);
-        while bytes < BATCH_BYTES {
+        while bytes < BATCH_BYTES && !self.schema.has_new_ids() {
             if let Some(fragment) = self.next_fragment().map_err(|source| self.file_error(source))? {
                 bytes += fragment.size();
                 batch.fragments.push(fragment);
@@ -121,7 +128,11 @@ impl Recorder {
                 if self.open.as_ref().is_some_and(|open| open.id != change.transaction) {
                     self.finish_transaction(&mut batch, Some(change.transaction))?;
                 }
-                self.add(change)?;
+                if self.schema.has_new_ids() {
+                    self.early_change = Some(change);
+                } else if Some(change.transaction) > self.widened_by {
+                    self.add(change)?;
+                }
             } else if self.open.is_some() {
                 self.finish_transaction(&mut batch, None)?;
             } else {
@@ -131,7 +142,7 @@ impl Recorder {
         }
         let unfinished =
             self.ready.front().map(|record| record.id).or(self.open.as_ref().map(|open| open.id));
-        if let Some(id) = unfinished {
+        if let Some(id) = unfinished.or(self.widened_by.filter(|_| self.schema.has_new_ids())) {
             self.complete_through = id.commit_ts.ts().prev().into();
         }
         Ok(Batch { schema_version: self.schema.version(), complete_through: self.complete_through, ..batch })
@@ -165,7 +176,11 @@ impl Recorder {
                         notice.imported_tables.extend(self.schema.imported_table(key_id, handle, row.into()));
                     }
                     let is_unknown = key_id <= MAX_GLOBAL_ID && self.schema.table_with(key_id).is_none();
-                    if is_unknown && notice.unknown_tables.last() != Some(&key_id) {
+                    // Which dropped tables are still subscribed depends on when the pump has started.
+                    if is_unknown
+                        && self.schema.captures_all()
+                        && notice.unknown_tables.last() != Some(&key_id)
+                    {
                         notice.unknown_tables.push(key_id);
                     }
                     return Ok(());
@@ -188,7 +203,7 @@ impl Recorder {
         let Some(OpenTransaction { mut id, rows, mut schema_writes, notice }) = self.open.take() else {
             return Ok(());
         };
-        let (version, commit_ts) = (self.schema.version(), id.commit_ts);
+        let (version, commit_ts, transaction) = (self.schema.version(), id.commit_ts, id);
         // Equal timestamps would mark a fake binlog.
         id.start_ts = StartTs::new(id.start_ts.raw().min(commit_ts.raw().saturating_sub(1)));
         if let Some(payload) = rows.finish(version) {
@@ -212,6 +227,9 @@ impl Recorder {
         }
         let update = self.schema.apply(schema_writes, commit_ts);
         let update = update.map_err(Error::undecodable(|| "a change of the schema".to_owned(), commit_ts))?;
+        if self.schema.has_new_ids() {
+            self.widened_by = Some(transaction);
+        }
         batch.schema_objects.extend(update.objects);
         self.early_jobs.recorded.extend(update.early_jobs);
         for job in update.done_jobs {

@@ -4,6 +4,7 @@
 //! job's row. Readers learn of the DDL with the step in which statements first see its result. For most jobs, that is
 //! the step that marks them as done.
 
+mod only_tables;
 mod tables;
 mod writes;
 
@@ -40,7 +41,41 @@ pub(crate) struct SchemaUpdate {
 impl Schema {
     /// Starts with a snapshot. With a `selection`, also collects [`Schema::selected_ids`].
     pub(crate) fn new(snapshot: &SchemaSnapshot, selection: Option<TableFilter>) -> Result<Self, Error> {
-        let mut tables = Tables::new(selection);
+        Self::fill(Tables::new(selection), snapshot)
+    }
+
+    /// Starts with a snapshot, for a capture of the tables that `filter` selects.
+    pub(crate) fn of_tables(snapshot: &SchemaSnapshot, filter: TableFilter) -> Result<Self, Error> {
+        let (mut tables, mut only) = (Tables::new(None), only_tables::OnlyTables::new(filter));
+        only.add(&[meta::JOB_TABLE_ID]);
+        tables.only = Some(only);
+        Self::fill(tables, snapshot)
+    }
+
+    /// How many tables have a selected name.
+    pub(crate) fn selected_count(&self) -> usize {
+        self.tables.selected_count()
+    }
+
+    pub(crate) fn captures_all(&self) -> bool {
+        self.tables.only.is_none()
+    }
+
+    /// Whether selected tables have keys that are not subscribed.
+    pub(crate) fn has_new_ids(&self) -> bool {
+        self.tables.only.as_ref().is_some_and(|only| !only.new_ids.is_empty())
+    }
+
+    /// Returns the ids of those keys, in order. Includes the ids that the `later_writes` will make.
+    pub(crate) fn take_new_ids<'a>(
+        &mut self,
+        later_writes: impl Iterator<Item = (&'a [u8], &'a [u8])>,
+    ) -> Vec<i64> {
+        self.tables.foresee(later_writes);
+        self.tables.only.iter_mut().flat_map(|only| std::mem::take(&mut only.new_ids)).collect()
+    }
+
+    fn fill(mut tables: Tables, snapshot: &SchemaSnapshot) -> Result<Self, Error> {
         let filled = tables.replace(&[], &snapshot.objects, true);
         filled.map_err(Error::undecodable(|| "the schema".to_owned(), snapshot.ts.into()))?;
         Ok(Schema { version: snapshot.version, tables })

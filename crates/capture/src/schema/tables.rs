@@ -10,6 +10,8 @@ use binlog_proto::store::{ObjectKind, SchemaObject};
 use binlog_types::{SchemaVersion, TableId};
 use bytes::Bytes;
 
+use super::only_tables::OnlyTables;
+
 /// TiDB writes to this database all the time, for example statistics. Its binlogs never had these rows.
 const SYSTEM_DATABASE: &str = "mysql";
 /// Its table that gets a row for each `IMPORT INTO`: <https://docs.pingcap.com/tidb/stable/sql-statement-show-import-job/>.
@@ -31,6 +33,8 @@ pub(super) struct Tables {
     /// The table of each id whose rows are such copies.
     by_copy_id: HashMap<i64, TableId>,
     selection: Option<Selection>,
+    /// `None`: the rows of all tables are captured.
+    pub(super) only: Option<OnlyTables>,
 }
 
 #[derive(Debug)]
@@ -70,6 +74,14 @@ impl Tables {
         Tables { selection, ..Tables::default() }
     }
 
+    pub(super) fn selected_count(&self) -> usize {
+        let is_selected = |entry: &&Entry| {
+            let database = self.database_names.get(&entry.database).map_or("", String::as_str);
+            self.only.as_ref().is_none_or(|only| only.filter.allows(database, &entry.table.name))
+        };
+        self.tables.values().filter(is_selected).count()
+    }
+
     pub(super) fn selected_ids(&self) -> Vec<i64> {
         self.selection.iter().flat_map(|selection| &selection.key_ids).copied().collect()
     }
@@ -83,6 +95,9 @@ impl Tables {
         };
         let Entry { database, table, before_ddl, .. } = self.tables.get(&id)?;
         let database = self.database_names.get(database).filter(|name| *name != SYSTEM_DATABASE)?;
+        if self.only.as_ref().is_some_and(|only| !only.filter.allows(database, &table.name)) {
+            return None;
+        }
         Some(free.insert(RowTarget {
             id: before_ddl.as_ref().unwrap_or(table).id,
             name: format!("{database}.{}", table.name),
@@ -146,10 +161,7 @@ impl Tables {
             let before_ddl = old
                 .filter(|_| !is_last_step)
                 .map(|old| old.before_ddl.as_ref().unwrap_or(&old.table).clone());
-            // After PARTITION BY has switched to the new partitions, TiDB also writes copies under the table's own id.
-            let partitions =
-                if table.partitioned { meta::partition_ids(&unpack_json(&object.json)) } else { Vec::new() };
-            let key_ids = if partitions.is_empty() { vec![object.id] } else { partitions };
+            let key_ids = key_ids_of(&table);
             let mut copy_ids = Vec::new();
             if table.partitioned {
                 copy_ids = meta::reorganised_partition_ids(&unpack_json(&object.json));
@@ -158,6 +170,30 @@ impl Tables {
             self.insert(Entry { database, table, before_ddl, key_ids, copy_ids });
         }
         Ok(lost_unique_index)
+    }
+
+    /// Adds the keys of the selected tables that later DDLs write. Each new subscription takes a second, so many DDLs
+    /// in a row should share one. What this misses is found when its DDL is applied.
+    pub(super) fn foresee<'a>(&mut self, writes: impl Iterator<Item = (&'a [u8], &'a [u8])>) {
+        let (Some(only), mut new_databases) = (&mut self.only, HashMap::new()) else { return };
+        for (key, json) in writes {
+            match MetaKey::parse(key) {
+                Some(MetaKey::Database(id)) => {
+                    new_databases
+                        .extend(meta::parse_database(json, SchemaVersion(0)).map(|new| (id, new.name)));
+                }
+                Some(MetaKey::Table { database, .. }) => {
+                    if let Some(database) =
+                        self.database_names.get(&database).or(new_databases.get(&database))
+                        && let Ok(table) = PackedTable::parse(&Bytes::copy_from_slice(json), SchemaVersion(0))
+                        && is_needed(only, database, &table)
+                    {
+                        only.add(&key_ids_of(&table));
+                    }
+                }
+                _ => {}
+            }
+        }
     }
 
     /// Notes that the job on this table has ended. From now on, readers know the table as it is.
@@ -173,6 +209,11 @@ impl Tables {
 
     fn insert(&mut self, entry: Entry) {
         let id = entry.table.id;
+        if let (Some(only), Some(database)) = (&mut self.only, self.database_names.get(&entry.database))
+            && is_needed(only, database, &entry.table)
+        {
+            only.add(&entry.key_ids);
+        }
         if let Some(Selection { filter, tables, key_ids }) = &mut self.selection {
             let database = self.database_names.get(&entry.database).map_or("", String::as_str);
             if tables.contains(&id) || filter.allows(database, &entry.table.name) {
@@ -196,6 +237,20 @@ impl Tables {
             self.by_copy_id.remove(copy_id);
         }
         Some(entry)
+    }
+}
+
+/// After PARTITION BY has switched to the new partitions, TiDB also writes copies under the table's own id. So that id
+/// counts only without partitions.
+fn key_ids_of(table: &PackedTable) -> Vec<i64> {
+    let partitions = if table.partitioned { meta::partition_ids(&table.unpack().json) } else { Vec::new() };
+    if partitions.is_empty() { vec![table.id.0] } else { partitions }
+}
+
+fn is_needed(only: &OnlyTables, database: &str, table: &PackedTable) -> bool {
+    match database {
+        SYSTEM_DATABASE => &*table.name == IMPORT_JOBS,
+        _ => table.kind == binlog_catalog::TableKind::Table && only.filter.allows(database, &table.name),
     }
 }
 

@@ -3,8 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use binlog_catalog::CapturedTables;
 use binlog_cluster::grpc_client_tls;
 use binlog_proto::store::store_client::StoreClient;
+use binlog_proto::store::tables_client::TablesClient;
 use binlog_proto::store::{
     DuplicatesRequest, GapInfo, HelloRequest, HelloResponse, ScanRequest, ScanResponse, Selection,
     StatsRequest, StatsResponse,
@@ -47,6 +49,8 @@ pub struct PumpClient {
 struct LastSeenPump {
     cluster: ClusterId,
     store: Option<LastSeenStore>,
+    /// The incarnation of the pump whose captured tables the caller knows.
+    checked_tables: Option<u64>,
 }
 
 type CallResult<T> = Result<tonic::Response<T>, Status>;
@@ -132,7 +136,7 @@ impl PumpClient {
             endpoint = endpoint.tls_config(tls).map_err(|e| bad_address(text_with_causes(&e)))?;
         }
         let channel = endpoint.connect().await.map_err(|e| unavailable(text_with_causes(&e)))?;
-        let last_seen = Arc::new(Mutex::new(LastSeenPump { cluster, store: None }));
+        let last_seen = Arc::new(Mutex::new(LastSeenPump { cluster, store: None, checked_tables: None }));
         Ok(PumpClient { name: name.clone(), host: host.to_owned(), channel, last_seen })
     }
 
@@ -236,6 +240,10 @@ impl PumpClient {
             accepted_gaps: accepted_gaps.iter().map(GapInfo::from).collect(),
             selection: selection.cloned(),
         };
+        let mut request = tonic::Request::new(request);
+        if let Some(incarnation) = self.last_seen.lock().checked_tables {
+            request.metadata_mut().insert(CapturedTables::CHECKED, incarnation.into());
+        }
         let mut client = self.store_client();
         let stream = self.call_with_timeout(CALL_TIMEOUT + max_wait, after, client.scan(request)).await?;
         Ok(ScanStream { pump: self.name.clone(), host: self.host.clone(), position: after, stream })
@@ -250,6 +258,20 @@ impl PumpClient {
         let mut client = self.store_client();
         let response = self.call_with_timeout(INDEX_TIMEOUT, range.after, client.duplicates(request)).await?;
         Ok(response.ranges.into_iter().map(Into::into).collect())
+    }
+
+    /// Fetches which tables the pump has. The caller must check them, because the pump then leaves that to this client.
+    ///
+    /// # Errors
+    /// When the call fails.
+    pub async fn captured_tables(&self, hello: &HelloResponse) -> Result<CapturedTables, Error> {
+        if !hello.features.iter().any(|name| name == CapturedTables::FEATURE) {
+            return Ok(CapturedTables::default());
+        }
+        let request = binlog_proto::store::CapturedRequest { cluster_id: self.cluster().0 };
+        let captured = self.call(TablesClient::new(self.channel.clone()).captured(request)).await?;
+        self.last_seen.lock().checked_tables = Some(hello.incarnation);
+        Ok(captured.into())
     }
 
     /// Fetches the counts and sizes of the store.

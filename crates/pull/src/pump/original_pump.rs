@@ -34,6 +34,7 @@ pub(crate) struct PumpOptions {
     pub(crate) cluster: ClusterId,
     /// What the reader looks for. Pumps of the original send everything.
     pub(crate) selection: Option<Selection>,
+    pub(crate) needed_tables: Option<binlog_catalog::FilterLists>,
     /// Taken by the task that receives a large message from an original pump, so that only one is in memory.
     pub(crate) large_message_slot: Arc<Semaphore>,
 }

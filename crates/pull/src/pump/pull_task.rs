@@ -183,6 +183,14 @@ impl PullTask {
             // The registry has changed. This task is replaced as soon as the caller has read it again.
             _ => return Err(Error::ClosedTooEarly { pump: pump_id.clone(), host: host.clone() }),
         }
+        let captured = client.captured_tables(&hello).await?;
+        if let Some(needed) = &self.options.needed_tables {
+            let range = Range {
+                after: self.inbox().position(),
+                through: self.receiver.through.unwrap_or(CommitTs::MAX),
+            };
+            captured.check(needed, range).map_err(|why| Error::NotCaptured { pump: pump_id.clone(), why })?;
+        }
         let store = client.last_seen_store();
         if let Some(store) = store
             && last_seen != Some(store)

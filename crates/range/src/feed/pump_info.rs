@@ -37,6 +37,7 @@ pub struct PumpInfo {
     pub(super) store: Option<StoreUuid>,
     /// The connection. None for an original pump.
     pub(super) client: Option<PumpClient>,
+    pub(super) captured: binlog_catalog::CapturedTables,
 }
 
 impl PumpInfo {
@@ -194,6 +195,7 @@ pub(super) async fn original_pump_info(
         is_original: true,
         store: None,
         client: None,
+        captured: Default::default(),
     })
 }
 
@@ -230,6 +232,7 @@ pub(super) async fn read_pump_info(
     let id = NodeId::new(&hello.node_id)
         .map_err(|e| Error::PumpUnreachable { host: host.clone(), message: e.to_string() })?;
     let gaps: Vec<Gap> = stats.gaps.iter().map(Gap::from).collect();
+    let captured = client.captured_tables(hello).await.map_err(|e| unreachable_error(&host, &e))?;
     // The oldest record may be in an archive that does not answer. Newer ranges must be readable even then.
     let begins_after =
         match tokio::time::timeout(OLDEST_RECORD_TIMEOUT, begins_after(&client, hello, &gaps)).await {
@@ -245,5 +248,6 @@ pub(super) async fn read_pump_info(
         is_original: false,
         store: hello.store_uuid[..].try_into().ok().map(StoreUuid),
         client: Some(client),
+        captured,
     })
 }

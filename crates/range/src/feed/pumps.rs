@@ -1,5 +1,7 @@
 //! Reads a range from the pumps of a cluster: asks the running pumps, and opens the stores of the others.
 
+mod tables;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,10 +10,9 @@ use binlog_catalog::{Start, TableFilter, UnknownDdlPolicy};
 use binlog_cluster::{NodeState, NodeStatus};
 use binlog_index::Selection;
 use binlog_pull::{
-    ConnectOptions, EventStream, KnownGaps, Member, MergedStream, SchemaFetcher, SchemaSource, SchemaStart,
-    StreamOptions, TikvSchema,
+    ConnectOptions, EventStream, KnownGaps, Member, MergedStream, SchemaSource, StreamOptions, TikvSchema,
 };
-use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, SchemaVersion, SystemClock, Ts, local_time};
+use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, SystemClock, Ts, local_time};
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
@@ -28,7 +29,7 @@ use crate::holding::Holding;
 use crate::missing_binlogs::{
     CompletenessCheck, find_gap, find_purged, find_unknown_start, find_unread_pump,
 };
-use crate::names::{self, RequiredNames};
+use crate::names;
 use crate::reader::RangeReader;
 use crate::scan_totals::ScanTotals;
 use crate::settings::{ClusterAccess, RunningPumps};
@@ -223,7 +224,13 @@ impl Pumps {
         if self.are_replicas() {
             let note =
                 |pump: &UnreachablePump| format!("note: pump {} is not read: {}", pump.host, pump.message);
-            return self.unreachable.iter().map(note).chain(self.stores.damage_notes()).collect();
+            return self
+                .unreachable
+                .iter()
+                .map(note)
+                .chain(self.stores.damage_notes())
+                .chain(self.notes_on_tables(range))
+                .collect();
         }
         let named = "note: only the pumps that were named are read; if the cluster has others, their binlogs are missing";
         let named = (!self.has_registry && !self.running.is_empty()).then(|| named.to_owned());
@@ -250,38 +257,6 @@ impl Pumps {
         named.into_iter().chain(offline).chain(late).chain(original).chain(self.stores.notes()).collect()
     }
 
-    /// Checks that the schema history knows all required names.
-    ///
-    /// A running pump reads the schema from TiKV about once a second. A new table may be missing until then,
-    /// so this tries again for a while.
-    pub(super) async fn check_names(&self, required: &RequiredNames) -> Result<(), Error> {
-        if self.running.is_empty() {
-            let schema = self.stores.schema_history()?;
-            let known = names::names_in_schema(schema.objects, schema.complete_version)?;
-            return names::check_names(required, &known);
-        }
-        let fetcher = SchemaFetcher::new(self.cluster, self.members());
-        let mut fetcher = fetcher
-            .with_options(self.connect.clone(), SchemaStart::default(), self.schema_source.clone())
-            .with_only_tables(required.to_wire());
-        let (started, mut is_last) = (Instant::now(), false);
-        loop {
-            let history = fetcher.versions(SchemaVersion(-1), SchemaVersion(0), names::SCHEMA_TIMEOUT).await;
-            let (objects, known) =
-                history.map_err(|source| Error::ReadFailed { position: CommitTs::ZERO, source })?;
-            let checked = names::check_names(required, &names::names_in_schema(objects, known)?);
-            if checked.is_ok() || is_last {
-                return checked;
-            }
-            is_last = started.elapsed() > names::SCHEMA_TIMEOUT;
-            if is_last {
-                // The error suggests similar names, so it needs all.
-                fetcher = fetcher.with_only_tables(None);
-            }
-            sleep(Duration::from_millis(100)).await;
-        }
-    }
-
     fn stream_options(&self, range: Range) -> StreamOptions {
         // The caller has already accepted the gaps that the pumps reported, so the stream must not fail at
         // them.
@@ -297,6 +272,7 @@ impl Pumps {
             cluster: self.cluster,
             after: range.after,
             through: Some(range.through),
+            needed_tables: None,
             memory_budget: MEMORY_BUDGET,
             unknown_ddl: self.unknown_ddl,
             connect: self.connect.clone(),
@@ -314,6 +290,7 @@ impl Pumps {
         filter: TableFilter,
         mut selection: Selection,
     ) -> Result<RangeReader, Error> {
+        let needed_tables = self.check_captured(&selection.tables, range)?;
         let (mut members, mut reads_stores) = (self.members(), true);
         let has_all = |pump: &&PumpInfo| {
             let after = if range.after == CommitTs::ZERO { self.begins_after() } else { range.after };
@@ -335,6 +312,7 @@ impl Pumps {
         let totals = Arc::new(ScanTotals::default());
         let mut options = StreamOptions {
             selection: selection.as_ref().map(|selection| selection.to_wire()),
+            needed_tables,
             only_schema_of: names::to_wire(&filter).filter(|_| self.only_shows),
             observer: Some(Arc::<ScanTotals>::clone(&totals)),
             ..self.stream_options(range)
@@ -360,6 +338,7 @@ impl Pumps {
     /// Starts reading the records of a range, without decoding them into events. Call this inside a Tokio
     /// runtime.
     pub fn open_records(&self, range: Range) -> MergedStream {
+        self.notes_on_tables(range).for_each(|note| tracing::warn!("{note}"));
         let mut stream = MergedStream::new(self.stream_options(range), self.members());
         stream.add_feeds(self.stores.open_feeds(range, None));
         stream

@@ -38,6 +38,7 @@ pub struct StoreDir {
     /// The TSO after which the pump received its first binlog. 0: not known.
     pub(super) begins_after: CommitTs,
     pub(super) peers: KnownPumps,
+    pub(super) captured: binlog_catalog::CapturedTables,
     /// When the pump last renewed the times in `peers`.
     pub(super) peers_polled_at: CommitTs,
     /// Set if the pump is known to have stopped for good.
@@ -121,6 +122,9 @@ impl StoreDir {
             error => error.into(),
         })?;
         Ok(StoreDir {
+            captured: history
+                .captured_tables()
+                .map_err(|source| Error::StoreFailed { path: path.clone(), source: Box::new(source) })?,
             peers_polled_at: history.peers_polled_at(),
             path,
             history,

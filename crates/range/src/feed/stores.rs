@@ -113,6 +113,10 @@ impl Stores {
         self.dirs.iter().map(StoreDir::name)
     }
 
+    pub(super) fn captured_tables(&self) -> impl Iterator<Item = &binlog_catalog::CapturedTables> {
+        self.dirs.iter().map(|dir| &dir.captured)
+    }
+
     /// Tells the user which stores end before the others, and which are corrupt.
     pub(super) fn notes(&self) -> Vec<String> {
         let newest = self.dirs.iter().map(|dir| dir.store().watermark()).max().unwrap_or_default();

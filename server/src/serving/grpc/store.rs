@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use binlog_catalog::CapturedTables;
 use binlog_index::possible_duplicates;
 use binlog_proto::store as wire;
 use binlog_proto::store::store_server::Store as Service;
-use binlog_types::SchemaVersion;
+use binlog_types::{CommitTs, Range, SchemaVersion};
 use futures::stream::{TryStreamExt as _, try_unfold};
 use tonic::{Code, Request, Response, Status};
 
@@ -40,6 +41,28 @@ impl StoreService {
         }
     }
 
+    /// Refuses a scan that needs tables which the pump has not captured.
+    fn check_tables(&self, request: &Request<wire::ScanRequest>) -> Result<(), Status> {
+        let (captured, scan) = (&self.context.captured_tables, request.get_ref());
+        match request.metadata().get(CapturedTables::CHECKED) {
+            _ if captured.is_everything() => Ok(()),
+            Some(incarnation) if *incarnation == self.context.store.incarnation().to_string() => Ok(()),
+            Some(_) => Err(Status::unavailable("the pump has restarted, and may capture other tables")),
+            None => {
+                let wanted =
+                    table_filter(scan.selection.as_ref().and_then(|selection| selection.tables.clone()))?;
+                let through = if scan.follow { CommitTs::MAX } else { CommitTs::new(scan.through) };
+                let checked =
+                    captured.check(wanted.lists(), Range { after: CommitTs::new(scan.after), through });
+                checked.map_err(|why| {
+                    Status::failed_precondition(format!(
+                        "the pump {why}. A drainer must be as new as the pump"
+                    ))
+                })
+            }
+        }
+    }
+
     fn check_embedded(&self) -> Result<(), Status> {
         if self.context.is_embedded {
             Ok(())
@@ -69,14 +92,18 @@ impl Service for StoreService {
         request: Request<wire::HelloRequest>,
     ) -> Result<Response<wire::HelloResponse>, Status> {
         self.check_cluster(request.into_inner().cluster_id)?;
-        let store = &self.context.store;
+        let (store, lacks_tables) = (&self.context.store, !self.context.captured_tables.is_everything());
         Ok(Response::new(wire::HelloResponse {
             cluster_id: self.context.cluster.0,
             node_id: self.context.node.id().to_string(),
             store_uuid: store.uuid().0.to_vec().into(),
             incarnation: store.incarnation(),
             protocol: PROTOCOL_VERSION,
-            features: FEATURES.map(str::to_owned).to_vec(),
+            features: FEATURES
+                .into_iter()
+                .chain(lacks_tables.then_some(CapturedTables::FEATURE))
+                .map(str::to_owned)
+                .collect(),
             watermark: store.watermark().raw(),
             safe_point: self.context.history.safe_point().raw(),
             state: self.context.node.state().to_string(),
@@ -88,6 +115,7 @@ impl Service for StoreService {
     type ScanStream = Responses<wire::ScanResponse>;
 
     async fn scan(&self, request: Request<wire::ScanRequest>) -> Result<Response<Self::ScanStream>, Status> {
+        self.check_tables(&request)?;
         let request = request.into_inner();
         self.check_cluster(request.cluster_id)?;
         let own_uuid = self.context.store.uuid();
@@ -201,6 +229,14 @@ impl Service for StoreService {
 
 #[tonic::async_trait]
 impl wire::tables_server::Tables for StoreService {
+    async fn captured(
+        &self,
+        request: Request<wire::CapturedRequest>,
+    ) -> Result<Response<wire::CapturedResponse>, Status> {
+        self.check_cluster(request.into_inner().cluster_id)?;
+        Ok(Response::new(self.context.captured_tables.clone().into()))
+    }
+
     type SelectedSchemaStream = Responses<wire::SelectedSchemaResponse>;
 
     async fn selected_schema(

@@ -3,6 +3,7 @@
 mod safe_point;
 pub(crate) mod settings;
 pub(crate) mod start;
+pub(crate) mod tables;
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -76,9 +77,11 @@ async fn capture(
     let mut writer = BatchWriter::begin(store.clone(), &snapshot)?;
     context.schema.notify_readers(store);
     let limit = MemoryLimit::new(context.settings.data_dir.clone());
-    let mut capture = Capture::new(pd.clone(), &snapshot, everything(), limit)?
-        .with_rollback_after(rollback_after)
-        .continuing(store.clone());
+    let capture = match context.settings.captured_tables.filter() {
+        Some(tables) => Capture::of_tables(pd.clone(), &snapshot, tables, limit)?,
+        None => Capture::new(pd.clone(), &snapshot, everything(), limit)?,
+    };
+    let mut capture = capture.with_rollback_after(rollback_after).continuing(store.clone());
     drop(snapshot);
     tracing::info!(%after, time = utc(after.ts()), "capturing the changes from TiKV");
     let mut advanced_at = Instant::now();

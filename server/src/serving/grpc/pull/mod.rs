@@ -77,6 +77,13 @@ impl PullService {
     /// Refuses a drainer whose checkpoint is before the start of the capture, unless another pump may have the changes.
     async fn check_capture_start(&self, after: CommitTs) -> Result<(), Status> {
         let Context { store, settings, registry, node, .. } = &*self.context;
+        if let Some(captured) =
+            self.context.captured_tables.describe(Range { after, through: CommitTs::MAX }).next()
+        {
+            return Err(Status::failed_precondition(format!(
+                "the pump {captured}, but PullBinlogs asks for all tables: use our drainer"
+            )));
+        }
         let Some(through) = store.captured_after().filter(|start| CommitTs::ZERO < after && after < *start)
         else {
             return Ok(());

@@ -1,0 +1,25 @@
+//! Finds the keys that a capture of some tables must subscribe.
+//!
+//! Only the name that a table has at a commit counts. So replicas make equal records, whenever each has started.
+
+use std::collections::{BTreeSet, HashSet};
+
+use binlog_catalog::TableFilter;
+
+#[derive(Debug)]
+pub(crate) struct OnlyTables {
+    pub(super) filter: TableFilter,
+    /// The ids of the tables and partitions that are subscribed, or in `new_ids`.
+    known_ids: HashSet<i64>,
+    pub(crate) new_ids: BTreeSet<i64>,
+}
+
+impl OnlyTables {
+    pub(super) fn new(filter: TableFilter) -> Self {
+        OnlyTables { filter, known_ids: HashSet::new(), new_ids: BTreeSet::new() }
+    }
+
+    pub(super) fn add(&mut self, key_ids: &[i64]) {
+        self.new_ids.extend(key_ids.iter().filter(|id| self.known_ids.insert(**id)));
+    }
+}

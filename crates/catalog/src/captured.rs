@@ -1,0 +1,255 @@
+//! Which tables a pump has captured, and when.
+
+use std::fmt;
+
+use binlog_proto::store::{CapturedPeriod, CapturedResponse};
+use binlog_types::{CommitTs, Range, local_time};
+use serde::{Deserialize, Serialize};
+
+use crate::filter::{FilterLists, TableFilter, pattern, wildcard_pattern};
+
+/// The version of the stored form.
+const VERSION: u32 = 1;
+
+/// The tables that a pump captures: `DATABASE.TABLE` with wildcards, sorted and in lower case. Empty: all.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TableList(Vec<String>);
+
+impl TableList {
+    /// Reads the values of `-db` and `-table`.
+    ///
+    /// # Errors
+    /// When a value is not a name with wildcards.
+    pub fn parse(databases: &[String], tables: &[String]) -> Result<Self, String> {
+        let is_name = |name: &str| {
+            !name.is_empty() && name == name.trim() && !name.starts_with('~') && !name.contains('`')
+        };
+        if let Some(name) = databases.iter().find(|name| !is_name(name) || name.contains('.')) {
+            return Err(format!(
+                "db: {name:?} is not the name of a database. Use * and ? in place of regular expressions and backticks"
+            ));
+        }
+        if let Some(name) =
+            tables.iter().find(|name| !name.split_once('.').is_some_and(|(d, t)| is_name(d) && is_name(t)))
+        {
+            return Err(format!("table: {name:?} is not DB.TABLE, such as shop.orders or 'shop.*'"));
+        }
+        let names = databases.iter().map(|name| format!("{name}.*")).chain(tables.iter().cloned());
+        let mut names: Vec<String> = names.map(|name| name.to_lowercase()).collect();
+        names.sort();
+        names.dedup();
+        let list = TableList(names);
+        TableFilter::new(&[], &list.patterns(), &[], &[]).map_err(|error| format!("table: {error}"))?;
+        Ok(list)
+    }
+
+    fn patterns(&self) -> Vec<(String, String)> {
+        let names = self.0.iter().filter_map(|name| name.split_once('.'));
+        names.map(|(database, table)| (wildcard_pattern(database), wildcard_pattern(table))).collect()
+    }
+
+    /// The list as a filter. `None`: it selects all tables.
+    pub fn filter(&self) -> Option<TableFilter> {
+        TableFilter::new(&[], &self.patterns(), &[], &[]).ok().filter(|_| !self.0.is_empty())
+    }
+
+    /// Names something that `wanted` may select, and this list does not. Two different patterns count as different tables.
+    fn lacks(&self, wanted: &FilterLists) -> Option<String> {
+        let any = wildcard_pattern("*");
+        let covers = |ours: &str, theirs: &str| {
+            ours == any
+                || ours == theirs.to_lowercase()
+                || ours.starts_with('~')
+                    && !theirs.starts_with('~')
+                    && pattern(ours).is_ok_and(|ours| ours.is_match(theirs))
+        };
+        let databases = wanted.do_dbs.iter().map(|database| (database, &any));
+        let mut names: Vec<_> = databases.chain(wanted.do_tables.iter().map(|(d, t)| (d, t))).collect();
+        if names.is_empty() {
+            names.push((&any, &any));
+        }
+        let ours = self.patterns();
+        let is_missing = |(database, table): &(&String, &String)| {
+            !ours.iter().any(|(d, t)| covers(d, database) && covers(t, table))
+        };
+        Some(match names.into_iter().find(is_missing)? {
+            (database, table) if *table != any => format!("{database}.{table}"),
+            (database, _) if *database != any => format!("all tables of {database}"),
+            _ => "all tables".to_owned(),
+        })
+    }
+}
+
+impl fmt::Display for TableList {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.0.is_empty() { f.write_str("all tables") } else { f.write_str(&self.0.join(",")) }
+    }
+}
+
+/// The periods in which a pump has captured only some tables. Where they overlap, it has only what all of them select.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CapturedTables(Vec<Period>);
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Period {
+    range: Range,
+    tables: TableList,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    version: u32,
+    periods: CapturedTables,
+}
+
+impl CapturedTables {
+    /// The feature in `HelloResponse` by which a pump says that it lacks tables.
+    pub const FEATURE: &str = "some-tables";
+    /// The metadata by which a reader says that it has checked this. See `tables.proto`.
+    pub const CHECKED: &str = "checked-tables";
+
+    /// Whether the pump has always captured all tables.
+    pub fn is_everything(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Notes that the records above `after` get `tables`. Until `now`, an archive may have records with the old ones.
+    pub fn switch_to(&mut self, tables: &TableList, after: CommitTs, now: CommitTs) {
+        match self.0.last_mut().filter(|last| last.range.through == CommitTs::MAX) {
+            Some(current) if current.tables == *tables => return,
+            Some(current) => current.range.through = now,
+            None => {}
+        }
+        if !tables.0.is_empty() {
+            self.0.push(Period { range: Range { after, through: CommitTs::MAX }, tables: tables.clone() });
+        }
+    }
+
+    fn periods_in(&self, range: Range) -> impl Iterator<Item = &Period> {
+        self.0.iter().filter(move |period| {
+            period.range.after.max(range.after) < period.range.through.min(range.through)
+        })
+    }
+
+    /// Says in words what is captured in `range`, if that is not everything.
+    pub fn describe(&self, range: Range) -> impl Iterator<Item = String> {
+        self.periods_in(range).map(Period::to_string)
+    }
+
+    /// Checks that the records of `range` have all tables that a filter can select.
+    ///
+    /// # Errors
+    /// The rest of a sentence that begins with the pump's name.
+    pub fn check(&self, wanted: &FilterLists, range: Range) -> Result<(), String> {
+        match self.periods_in(range).find_map(|period| Some((period, period.tables.lacks(wanted)?))) {
+            None => Ok(()),
+            Some((period, missing)) => Err(format!(
+                "{period}, but the reader asks for {missing}. Select only captured tables: with -db or -table, or in a drainer with replicate-do-db or replicate-do-table"
+            )),
+        }
+    }
+
+    /// The form in which a store keeps this.
+    pub fn to_bytes(&self) -> Vec<u8> {
+        serde_json::to_vec(&Stored { version: VERSION, periods: self.clone() }).expect("it has no maps")
+    }
+
+    /// Reads the result of [`CapturedTables::to_bytes`].
+    ///
+    /// # Errors
+    /// When it is damaged, or from a later version.
+    pub fn from_bytes(bytes: &[u8]) -> Result<Self, String> {
+        match serde_json::from_slice(bytes).map_err(|error| error.to_string())? {
+            Stored { version: VERSION, periods } => Ok(periods),
+            Stored { version, .. } => Err(format!("it has version {version}: use a newer program")),
+        }
+    }
+}
+
+impl fmt::Display for Period {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Range { after, through } = self.range;
+        write!(f, "has captured only {} after {}", self.tables, local_time(after.ts()))?;
+        if through == CommitTs::MAX {
+            Ok(())
+        } else {
+            write!(f, " and until {} (TSO {through})", local_time(through.ts()))
+        }
+    }
+}
+
+impl From<CapturedResponse> for CapturedTables {
+    fn from(response: CapturedResponse) -> Self {
+        let period = |CapturedPeriod { range, tables }| Period {
+            range: range.unwrap_or_default().into(),
+            tables: TableList(tables),
+        };
+        CapturedTables(response.periods.into_iter().map(period).collect())
+    }
+}
+
+impl From<CapturedTables> for CapturedResponse {
+    fn from(captured: CapturedTables) -> Self {
+        let period =
+            |Period { range, tables }| CapturedPeriod { range: Some(range.into()), tables: tables.0 };
+        CapturedResponse { periods: captured.0.into_iter().map(period).collect() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn list(database: &str, table: &str) -> Result<TableList, String> {
+        TableList::parse(&[database.to_owned()], &[table.to_owned()])
+    }
+
+    fn changed_twice() -> CapturedTables {
+        let (mut captured, ts) = (CapturedTables::default(), CommitTs::new);
+        captured.switch_to(&list("Shop", "crm.c*").unwrap(), ts(10), ts(10));
+        captured.switch_to(&list("shop", "crm.c*").unwrap(), ts(15), ts(16));
+        captured.switch_to(&list("crm", "shop.orders").unwrap(), ts(20), ts(25));
+        captured.switch_to(&TableList::default(), ts(40), ts(40));
+        captured
+    }
+
+    #[test]
+    fn a_reader_may_ask_only_for_what_was_captured_in_its_whole_range() {
+        for (name, after, through, is_there) in [
+            ("SHOP.orders", 0, 99, true),
+            ("shop.items", 0, 20, true),
+            ("shop.items", 0, 21, false),
+            ("crm.c*", 0, 99, true),
+            ("crm.calls", 0, 99, true),
+            ("crm.*", 24, 99, false),
+            ("crm.*", 25, 99, true),
+            ("*.orders", 0, 99, false),
+            ("*.*", 40, 99, true),
+            ("*.*", 39, 99, false),
+        ] {
+            let wanted = FilterLists {
+                do_tables: TableList(vec![name.to_owned()]).patterns(),
+                ..FilterLists::default()
+            };
+            let range = Range { after: CommitTs::new(after), through: CommitTs::new(through) };
+            assert_eq!(changed_twice().check(&wanted, range).is_ok(), is_there, "{name} in {range}");
+        }
+    }
+
+    #[test]
+    fn format_1_is_read_and_a_later_one_refused() {
+        let frozen = include_str!("../../../testdata/formats/captured-tables-1.json");
+        assert_eq!(CapturedTables::from_bytes(frozen.as_bytes()), Ok(changed_twice()));
+        assert_eq!(changed_twice().to_bytes(), frozen.trim().as_bytes());
+        assert!(CapturedTables::from_bytes(frozen.replace(":1,", ":2,").as_bytes()).is_err());
+    }
+
+    #[test]
+    fn what_is_not_a_name_is_refused() {
+        for (database, table) in
+            [("a.b", "a.b"), ("a", "b"), ("~^a", "a.b"), ("a", "`a`.`b`"), ("", "a.b"), ("a", "a.")]
+        {
+            assert!(list(database, table).is_err(), "{database} {table}");
+        }
+    }
+}
