@@ -70,7 +70,12 @@ impl Jobs {
         }
         let unsure_through = binlog_types::CommitTs::ZERO;
         let limits = Limits { max_statement_bytes: MAX_BYTES, max_packet_bytes: MAX_BYTES, unsure_through };
-        plan_keyless(&batch.keyless, max_rows, limits, &mut jobs)?;
+        plan_keyless(
+            &batch.keyless,
+            max_rows.saturating_mul(crate::dml::ordered_change::KEY_BYTES),
+            limits,
+            &mut jobs,
+        )?;
         Ok(Ticket(self.scheduler.add(jobs)))
     }
 

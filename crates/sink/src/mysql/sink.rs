@@ -12,7 +12,7 @@ use binlog_types::{CommitTs, DoubtCause, RecordId, TableId};
 use crate::ddl::recycle_bin::BinContents;
 use crate::ddl::scope::DdlScope;
 use crate::dml::batch::{Batch, KeyedTable, same_definition, split_at_table_changes};
-use crate::dml::ordered_change::OrderedChange;
+use crate::dml::ordered_change::{self, OrderedChange};
 use crate::mysql::session::columns::DestinationColumns;
 use crate::mysql::session::free_connections;
 use crate::mysql::session::server::Server;
@@ -25,7 +25,7 @@ use crate::mysql::work::apply::StatementWriter;
 use crate::mysql::work::ddl::DdlRun;
 use crate::mysql::work::job::{Job, PlannedJob};
 use crate::mysql::work::pipeline::Pipeline;
-use crate::mysql::work::progress_transaction::{self, MAX_KEYLESS_CHANGES, ProgressTransaction, TxnPart};
+use crate::mysql::work::progress_transaction::{self, MAX_KEYLESS_BYTES, ProgressTransaction, TxnPart};
 use crate::mysql::work::row_statement::{Limits, OnDuplicate, RowStatement};
 use crate::position::{RowProgress, record_of};
 use crate::schedule::Claim;
@@ -385,8 +385,8 @@ impl MySqlSink {
         }
         // With `late_rows`, the keyless changes may be the net changes of many records. The saved row progress is
         // correct only once all of them are applied, so keep them in one transaction.
-        let max_changes = if self.options.late_rows { usize::MAX } else { MAX_KEYLESS_CHANGES };
-        plan_keyless(&batch.keyless, max_changes, limits, jobs)
+        let max_bytes = if self.options.late_rows { usize::MAX } else { MAX_KEYLESS_BYTES };
+        plan_keyless(&batch.keyless, max_bytes, limits, jobs)
     }
 
     pub(crate) async fn close(mut self) {
@@ -438,14 +438,14 @@ fn name_and_definition<'a>(table: &'a KeyedTable<'_>) -> Option<(TableName, &'a 
     Some((TableName::of(&layout.table), &layout.table.table))
 }
 
-/// Plans the changes of keyless tables, in transactions of at most `max_changes` changes.
+/// Plans the changes of keyless tables, in transactions of at most `max_bytes` changes.
 pub(crate) fn plan_keyless(
     changes: &[OrderedChange<'_>],
-    max_changes: usize,
+    max_bytes: usize,
     limits: Limits,
     jobs: &mut Vec<PlannedJob>,
 ) -> Result<(), Error> {
-    for chunk in changes.chunks(max_changes) {
+    for chunk in ordered_change::split(changes, max_bytes) {
         let Some(last) = chunk.last() else { continue };
         let mut names: Vec<TableName> = Vec::new();
         for row in chunk {

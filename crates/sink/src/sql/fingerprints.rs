@@ -29,7 +29,7 @@ pub struct Fingerprints {
     /// `None`: the row has no fingerprint that tells it from the others.
     rows: Vec<Option<Fingerprint>>,
     /// A further condition, with its AND.
-    scope: String,
+    pub(crate) scope: String,
 }
 
 #[derive(Debug)]

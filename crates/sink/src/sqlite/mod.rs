@@ -3,6 +3,7 @@
 pub(crate) mod actor;
 mod copy;
 pub(crate) mod rows;
+mod search_index;
 pub(crate) mod sink;
 mod state;
 pub(crate) mod statements;

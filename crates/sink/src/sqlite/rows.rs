@@ -7,6 +7,7 @@ use sqlx::query::Query;
 use sqlx::sqlite::{Sqlite, SqliteArguments, SqliteConnection};
 use sqlx::{AssertSqlSafe, Row as _};
 
+use super::search_index;
 use super::value::bind;
 use crate::Error;
 use crate::ddl::row_id;
@@ -37,13 +38,16 @@ pub(super) async fn apply_batch(
             KeyedTable::OneByOne(changes) => apply_one_by_one(connection, doubts, changes).await?,
         }
     }
-    let Some(counts) = net_copy_counts(&batch.keyless) else {
-        return apply_one_by_one(connection, doubts, &batch.keyless).await;
-    };
-    for count in &counts {
-        insert_or_delete_copies(connection, doubts, count).await?;
+    let indexes = search_index::create(connection, &batch.keyless).await?;
+    match net_copy_counts(&batch.keyless) {
+        None => apply_one_by_one(connection, doubts, &batch.keyless).await?,
+        Some(counts) => {
+            for count in &counts {
+                insert_or_delete_copies(connection, doubts, count).await?;
+            }
+        }
     }
-    Ok(())
+    search_index::remove(connection, indexes).await
 }
 
 async fn insert_or_delete_copies(

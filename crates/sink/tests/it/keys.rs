@@ -156,3 +156,39 @@ async fn scripts_find_rows_with_json() {
         assert_eq!(server.sql("SELECT * FROM d.n").unwrap(), "");
     }
 }
+
+#[tokio::test]
+async fn thousands_of_keyless_rows_are_found_in_a_few_passes() {
+    let table =
+        builder(1, "t").column("i", ColumnType::int()).column("s", text_in("utf8mb4", "utf8mb4_general_ci"));
+    let table = in_db(table.column("d", ColumnType::double()).build());
+    let row = |i, s, d| vec![int(i), text(s), Some(Value::Double(d))];
+    // Rows that stay: a second copy, one that only the collation takes for equal, and one with another double.
+    let kept: Vec<Row> =
+        (0..5000).flat_map(|i| [row(i, "a", 0.5), row(i, "A", 0.5), row(i, "a", 1.5)]).collect();
+    // The last two have one hash, so no fingerprint tells them apart.
+    let gone: Vec<Row> =
+        (0..6000).map(|i| row(i, "a", 0.5)).chain([row(-1, "a", 2.5), row(-1, "a", 3.5)]).collect();
+    for database in crate::support::Database::all() {
+        let read = || match &database {
+            crate::support::Database::Server(server) => scanned(server),
+            crate::support::Database::File(_) => 0,
+        };
+        let inserts = |rows: &[Row]| rows.iter().map(|row| insert(&table, row.clone())).collect();
+        let mut sink = database.open().await;
+        sink.apply(vec![created(100, &[&table]), txn(200, inserts(&kept))]).await.unwrap();
+        let expected = database.rows("d", "t").await;
+        sink.apply(vec![txn(210, inserts(&gone))]).await.unwrap();
+        let before = read();
+        sink.apply(vec![txn(220, gone.iter().map(|row| delete(&table, row.clone())).collect())])
+            .await
+            .unwrap();
+        let passes = (read() - before) / (kept.len() + gone.len()) as u64;
+        assert!(passes <= 5, "{}: {passes} passes", database.name());
+        assert!(
+            expected.len() == kept.len() && database.rows("d", "t").await == expected,
+            "{}",
+            database.name()
+        );
+    }
+}

@@ -24,7 +24,7 @@ use crate::sql::layout::Layout;
 use crate::sql::pattern::count_query;
 
 /// Maximum number of different rows in a [`BulkDelete`].
-const MAX_ROWS: usize = 256;
+pub(crate) const MAX_ROWS: usize = 256;
 /// Minimum number of rows for a bulk delete. Smaller groups use one DELETE per row.
 const MIN_ROWS: usize = 4;
 /// Maximum number of columns in a [`prefilter`].
@@ -95,7 +95,8 @@ pub(crate) struct BulkDelete {
 
 impl BulkDelete {
     fn new(layout: &Arc<Layout>, rows: Vec<(&CopyCount<'_>, String)>) -> Self {
-        let prefilter = prefilter(layout, &rows.iter().map(|(row, _)| *row).collect::<Vec<_>>());
+        let prefilter =
+            prefilter(layout, &rows.iter().map(|(row, _)| *row).collect::<Vec<_>>(), MAX_PREFILTER_COLUMNS);
         let location = layout.location_at(rows.last().map_or(CommitTs::ZERO, |(row, _)| row.commit_ts));
         let rows = rows.into_iter().map(|(row, condition)| RowToDelete {
             condition,
@@ -169,7 +170,7 @@ impl BulkDelete {
 /// Writes `` `a` IN (…) AND `b` IN (…) AND `` from the values of `rows`, for the columns with the most distinct values.
 /// This cheap test rejects most other rows of the table, so the server rarely evaluates the long condition that
 /// follows.
-fn prefilter(layout: &Layout, rows: &[&CopyCount<'_>]) -> String {
+pub(crate) fn prefilter(layout: &Layout, rows: &[&CopyCount<'_>], max_columns: usize) -> String {
     // Allow only values for which servers evaluate IN exactly like `=`.
     let is_allowed = |value: &Value, column: &Column| match value {
         Value::Int(_) | Value::UInt(_) | Value::Decimal(_) | Value::Time { .. } => true,
@@ -194,7 +195,7 @@ fn prefilter(layout: &Layout, rows: &[&CopyCount<'_>]) -> String {
         columns.extend(literals.map(|literals| (*offset, literals)));
     }
     columns.sort_by_key(|(offset, literals)| (Reverse(literals.len()), *offset));
-    columns.truncate(MAX_PREFILTER_COLUMNS);
+    columns.truncate(max_columns);
     let mut out = String::new();
     for (offset, literals) in columns {
         let literals: Vec<String> = literals.into_iter().collect();

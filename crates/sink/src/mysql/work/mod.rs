@@ -4,6 +4,7 @@ pub(crate) mod apply;
 pub(crate) mod bulk_delete;
 pub(crate) mod ddl;
 pub(crate) mod job;
+pub(crate) mod mass_delete;
 pub(crate) mod pipeline;
 pub(crate) mod progress_transaction;
 pub(crate) mod row_statement;

@@ -19,6 +19,7 @@ use crate::dml::statement;
 use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::tables::sink_tables::SinkTables;
 use crate::mysql::work::bulk_delete::{BulkDelete, PlannedDelete, plan_deletes};
+use crate::mysql::work::mass_delete::MassDelete;
 use crate::mysql::work::row_statement::{
     Limits, RowError, RowStatement, SingleRowStatement, check_length, is_duplicate,
 };
@@ -26,9 +27,9 @@ use crate::position::RowProgress;
 use crate::sql::layout::Layout;
 use crate::{Error, ErrorLocation};
 
-/// Maximum number of changes of keyless tables in one transaction. Does not apply with `keep_transactions_whole` or
-/// `late_rows`. Larger transactions need fewer table scans when the same rows change repeatedly.
-pub(crate) const MAX_KEYLESS_CHANGES: usize = 4000;
+/// About how many bytes of keyless rows one transaction changes. Does not apply with `keep_transactions_whole` or
+/// `late_rows`. Each transaction may read its tables twice, and TiDB refuses one above 100 MB.
+pub(crate) const MAX_KEYLESS_BYTES: usize = 32 << 20;
 
 /// A step of a [`ProgressTransaction`].
 #[derive(Debug)]
@@ -50,6 +51,7 @@ pub(crate) enum TxnPart {
     Insert(RowStatement),
     SingleRow(SingleRowStatement),
     BulkDelete(BulkDelete),
+    MassDelete(Box<MassDelete>),
 }
 
 #[derive(Debug)]
@@ -188,6 +190,12 @@ impl TxnPart {
             }
             TxnPart::SingleRow(statement) => statement.apply(connection, true).await?,
             TxnPart::BulkDelete(bulk) => bulk.run(connection).await?,
+            TxnPart::MassDelete(mass) => {
+                let rest = plan_net_changes(&mass.run(connection).await?, mass.limits, false);
+                for part in rest {
+                    Box::pin(part.run(connection, overwrite_duplicates)).await?;
+                }
+            }
         }
         Ok(())
     }
@@ -213,7 +221,7 @@ pub(crate) fn plan_parts(chunk: &[OrderedChange<'_>], limits: Limits) -> Result<
         certain.iter().partition(|row| updated_layouts.contains(&Arc::as_ptr(&row.layout)));
     parts.extend(plan_one_by_one(one_by_one, limits, false));
     parts.extend(match net_copy_counts(certain.iter().copied()) {
-        Some(counts) => plan_net_changes(&counts, limits),
+        Some(counts) => plan_net_changes(&counts, limits, true),
         None => plan_one_by_one(certain, limits, false),
     });
     for part in &parts {
@@ -281,7 +289,7 @@ impl PartsBuilder {
 }
 
 /// Plans deletes and then inserts.
-fn plan_net_changes(counts: &[CopyCount<'_>], limits: Limits) -> Vec<TxnPart> {
+fn plan_net_changes(counts: &[CopyCount<'_>], limits: Limits, uses_fingerprints: bool) -> Vec<TxnPart> {
     let mut parts = PartsBuilder::default();
     let (removed, added) = counts.split_at(counts.partition_point(|count| count.difference < 0));
     let mut tables: Vec<(&Arc<Layout>, Vec<&CopyCount<'_>>)> = Vec::new();
@@ -291,7 +299,12 @@ fn plan_net_changes(counts: &[CopyCount<'_>], limits: Limits) -> Vec<TxnPart> {
             None => tables.push((&row.layout, vec![row])),
         }
     }
-    for (layout, rows) in tables {
+    for (layout, mut rows) in tables {
+        if uses_fingerprints {
+            for mass in MassDelete::plan(layout, &std::mem::take(&mut rows), limits, &mut rows) {
+                parts.push(TxnPart::MassDelete(Box::new(mass)));
+            }
+        }
         for delete in plan_deletes(layout, &rows, limits) {
             match delete {
                 PlannedDelete::Bulk(bulk) => parts.push(TxnPart::BulkDelete(bulk)),

@@ -1,0 +1,79 @@
+//! Gives a keyless table an index for the time of one transaction, so that not each delete reads the whole table.
+
+use std::collections::{HashMap, HashSet};
+
+use binlog_catalog::{ChangeKind, Row};
+use binlog_database::names::{double_quote, sqlite_table};
+use sqlx::AssertSqlSafe;
+use sqlx::sqlite::SqliteConnection;
+
+use crate::Error;
+use crate::dml::ordered_change::OrderedChange;
+use crate::dml::statement::push_value;
+use crate::sql::layout::Layout;
+
+/// An index costs about as much as this many searches.
+const MIN_SEARCHES: usize = 32;
+const MAX_COLUMNS: usize = 3;
+
+/// Creates the indexes that pay for these changes, and returns their names.
+pub(super) async fn create(
+    connection: &mut SqliteConnection,
+    changes: &[OrderedChange<'_>],
+) -> Result<Vec<String>, Error> {
+    let mut searches: HashMap<_, (&Layout, Vec<&Row>)> = HashMap::new();
+    for change in changes {
+        if let ChangeKind::Delete(row) | ChangeKind::Update { before: row, .. } = change.kind {
+            let table = &change.layout.table;
+            searches
+                .entry((&table.schema, &table.table.name))
+                .or_insert((&change.layout, Vec::new()))
+                .1
+                .push(row);
+        }
+    }
+    let mut names = Vec::new();
+    for ((database, table), (layout, rows)) in
+        searches.iter().filter(|(_, (_, rows))| rows.len() >= MIN_SEARCHES)
+    {
+        let (name, columns) = (format!("_tidb_binlog_search_{}", names.len()), telling_columns(layout, rows));
+        if !columns.is_empty() {
+            run(
+                connection,
+                format!("CREATE INDEX {name} ON {} ({})", sqlite_table(database, table), columns.join(",")),
+            )
+            .await?;
+            names.push(name);
+        }
+    }
+    Ok(names)
+}
+
+pub(super) async fn remove(connection: &mut SqliteConnection, names: Vec<String>) -> Result<(), Error> {
+    for name in names {
+        run(connection, format!("DROP INDEX {name}")).await?;
+    }
+    Ok(())
+}
+
+/// The columns that tell the rows apart best. One is enough if all its values differ. Short values go first.
+fn telling_columns(layout: &Layout, rows: &[&Row]) -> Vec<String> {
+    let mut columns = Vec::new();
+    for offset in layout.columns_with_value(rows[0]) {
+        let text = |row: &&Row| {
+            let mut text = String::new();
+            push_value(&mut text, layout, offset, row);
+            text
+        };
+        let values: HashSet<String> = rows.iter().map(text).collect();
+        columns.push((rows.len() - values.len(), values.iter().map(String::len).max(), offset));
+    }
+    columns.sort_unstable();
+    columns.truncate(if matches!(columns.first(), Some((0, ..))) { 1 } else { MAX_COLUMNS });
+    columns.iter().filter_map(|(.., offset)| Some(double_quote(&layout.column(*offset)?.name))).collect()
+}
+
+async fn run(connection: &mut SqliteConnection, sql: String) -> Result<(), Error> {
+    let result = sqlx::raw_sql(AssertSqlSafe(sql.clone())).execute(connection).await;
+    Ok(result.map(drop).map_err(binlog_database::Error::in_statement(&sql))?)
+}
