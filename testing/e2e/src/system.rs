@@ -20,6 +20,8 @@ pub struct System {
     pub cluster: FakeCluster,
     /// Additional lines for the `[syncer]` section of the drainer's configuration.
     pub syncer: String,
+    /// Further flags for the pumps that start from now on.
+    pub pump_flags: Vec<String>,
     /// The pumps capture from TiKV.
     captures: bool,
     folder: TempDir,
@@ -64,6 +66,7 @@ impl System {
         let mut system = System {
             cluster,
             syncer: String::new(),
+            pump_flags: Vec::new(),
             captures,
             folder: tempfile::tempdir()?,
             pumps,
@@ -105,7 +108,7 @@ impl System {
             "-fake-binlog-interval=1".to_owned(),
             format!("-capture={}", self.captures),
         ];
-        let mut process = Process::start(program("pump"), args)?;
+        let mut process = Process::start(program("pump"), args.iter().chain(&self.pump_flags))?;
         process.wait_for_port(port, START_TIMEOUT)?;
         if self.captures {
             // Until then, the pump may not have chosen where it begins.

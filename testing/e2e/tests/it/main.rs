@@ -10,6 +10,7 @@ mod binlog_files;
 mod captures;
 mod change_feed;
 mod change_feed_safety;
+mod change_feed_tables;
 mod chaos;
 mod cluster_faults;
 mod common_flags;

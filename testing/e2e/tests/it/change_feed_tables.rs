@@ -1,0 +1,118 @@
+//! Plays recorded change feeds of a real TiKV to pumps that capture only some tables.
+
+use std::process::Command;
+
+use binlog_e2e::{System, program, pull_all};
+use binlog_testkit::{S3Server, assert_same, wait_until};
+use binlog_types::Ts;
+
+use crate::captures::compared;
+use crate::change_feed::{LIMIT, capturing, contents, point};
+use crate::sqlite;
+use crate::support::{file_checkpoint, output_of};
+
+const FIRST: &str = "full_backup_point_recover_1";
+const SECOND: &str = "full_backup_point_recover_2";
+
+fn capturing_with(name: &str, flags: &[&str]) -> System {
+    let mut system = capturing(name, 0);
+    system.pump_flags = flags.iter().map(|flag| (*flag).to_owned()).collect();
+    system.add_pump().unwrap();
+    system
+}
+
+/// The changes up to `stop`, or the error.
+fn look(from: &str, stop: Ts, flags: &[&str]) -> Result<String, String> {
+    let mut command = Command::new(program("reparo"));
+    command.args(["look", "-format=json", "-from", from, &format!("-stop-tso={stop}")]).args(flags);
+    output_of(command.output().unwrap()).map(|(changes, _)| changes)
+}
+
+fn pumps(system: &System) -> String {
+    system.cluster.url().replace("http://", "pd://")
+}
+
+#[test]
+fn selected_tables_have_the_same_changes_as_in_a_full_capture() {
+    for (name, selections) in
+        [("ddl", &["-db=*", "-table=*.s1,*.b?,*.p*,*.*trunc*"][..]), ("regions", &["-db=*"])]
+    {
+        let (full, end) = (capturing(name, 1), point(name, "end"));
+        full.cluster.play_until(Ts::MAX);
+        for tables in selections {
+            let mut system = capturing_with(name, &[tables]);
+            system.cluster.play_until(point(name, if name == "ddl" { "s080" } else { "large" }));
+            system.kill_pump(0);
+            system.start_pump(0).unwrap();
+            system.cluster.play_until(Ts::MAX);
+            let expected = look(&pumps(&full), end, &[tables]).unwrap();
+            assert!(expected.lines().count() > 20, "{expected}");
+            assert!(look(&pumps(&system), end, &[tables]).unwrap() == expected, "{name} {tables}");
+            let rows = |changes: &str| changes.matches("\"insert\"").count();
+            assert_eq!(
+                rows(&look(&pumps(&system), end, &[]).unwrap()),
+                rows(&expected),
+                "rows of other tables"
+            );
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_reader_that_asks_for_other_tables_gets_an_error() {
+    let (bucket, folder) = (S3Server::start(), tempfile::tempdir().unwrap());
+    let (url, ours, other) = (bucket.url("pumps"), format!("-db={FIRST}"), format!("-db={SECOND}"));
+    let mut system = capturing_with("seed", &[&ours, &format!("-archive={url}"), "-archive-interval=1s"]);
+    let (stop, file) = (point("seed", "before_delete"), folder.path().join("replica.db"));
+    system.cluster.play_until(Ts::MAX);
+    let refuses = |error: String| assert!(error.contains(&format!("has captured only {FIRST}.*")), "{error}");
+    let changes = look(&pumps(&system), stop, &[&ours]).unwrap();
+    refuses(look(&pumps(&system), stop, &[&other]).unwrap_err());
+    refuses(system.restore_file(&folder.path().join("all.db"), stop.raw()).unwrap_err().to_string());
+    let pulled = pull_all(system.ports()[0], system.cluster.cluster_id().0, stop.raw() as i64, LIMIT).await;
+    refuses(format!("{:?}", pulled.unwrap_err()));
+    // A released reader knows nothing of the selection.
+    let client = binlog_pull::PumpClient::connect(&system.hosts()[0]).await.unwrap();
+    refuses(client.scan(stop.into(), None, None, 0, LIMIT, &[]).await.unwrap_err().to_string());
+
+    let end = point("seed", "end").raw();
+    let drained = system.start_file_drainer(&file).and_then(|()| system.wait_until(end, LIMIT, || None));
+    refuses(format!("{:#}", drained.unwrap_err()));
+    system.syncer = format!("replicate-do-db = ['{FIRST}']");
+    system.start_file_drainer(&file).unwrap();
+    system.wait_until(end, LIMIT, || file_checkpoint(&file)).unwrap();
+
+    let file = folder.path().join("restored.db");
+    let flags = [
+        ours.clone(),
+        format!("-stop-tso={stop}"),
+        "-dest-type=sqlite".into(),
+        format!("-dest-path={}", file.display()),
+    ];
+    output_of(system.reparo(None, &flags).unwrap()).unwrap();
+    let mut expected = contents("seed", "before_delete");
+    expected.tables.retain(|(database, _), _| database == FIRST);
+    assert_same(&expected, &compared(sqlite::contents(&file).await), &sqlite::comparison());
+
+    system.pause_pump(0).unwrap();
+    for from in [system.pump_dir(0).display().to_string(), url] {
+        assert!(wait_until(LIMIT, || look(&from, stop, &[&ours]).as_ref() == Ok(&changes)), "{from}");
+        refuses(look(&from, stop, &[&other]).unwrap_err());
+    }
+}
+
+#[test]
+fn replicas_must_agree_and_a_wider_selection_counts_only_from_its_start() {
+    let (mut system, other) = (capturing_with("seed", &[&format!("-db={FIRST}")]), format!("-db={SECOND}"));
+    system.cluster.play_until(point("seed", "before_delete"));
+    system.pump_flags.clear();
+    let refused = format!("{:#}", system.add_pump().unwrap_err());
+    assert!(refused.contains("replicas must capture the same tables"), "{refused}");
+
+    system.pause_pump(0).unwrap();
+    system.start_pump(0).unwrap();
+    system.cluster.play_until(Ts::MAX);
+    let error = look(&pumps(&system), point("seed", "end"), &[&other]).unwrap_err();
+    let until = error.split("(TSO ").last().and_then(|rest| rest.split(')').next()).unwrap();
+    look(&pumps(&system), point("seed", "end"), &[&other, &format!("-after-tso={until}")]).unwrap();
+}
