@@ -49,7 +49,7 @@ impl Pump {
         Self::start_with(program, dir, &["-capture", "-pd-urls", pd_url].map(OsStr::new))
     }
 
-    fn start_with(program: &Path, dir: &Path, cluster_flags: &[&OsStr]) -> anyhow::Result<Self> {
+    pub(crate) fn start_with(program: &Path, dir: &Path, cluster_flags: &[&OsStr]) -> anyhow::Result<Self> {
         // Dropping the listener frees the port for the pump. Another process is unlikely to take it in between.
         let addr = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
         let log = dir.join("pump.log");

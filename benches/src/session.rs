@@ -41,6 +41,15 @@ impl Session {
         Ok(dir)
     }
 
+    /// A program beside `--pump`, or else beside this one.
+    pub(crate) fn program(&self, name: &str) -> anyhow::Result<PathBuf> {
+        match &self.options.pump {
+            Some(pump) if name == "pump" => Ok(pump.clone()),
+            Some(pump) => Ok(pump.with_file_name(name)),
+            None => Ok(std::env::current_exe()?.with_file_name(name)),
+        }
+    }
+
     /// The directory of the store under test.
     pub(crate) fn store_dir(&self) -> anyhow::Result<PathBuf> {
         self.create_dir("store")

@@ -72,11 +72,9 @@ pub(super) fn large(session: &mut Session) -> anyhow::Result<Report> {
 }
 
 fn start_pump(session: &Session, feed: &Feed) -> anyhow::Result<Pump> {
-    let sibling = std::env::current_exe()?.with_file_name("pump");
     let dir = session.create_dir(&format!("capture-{}", feed.last_ts()))?;
     feed.wait_for_subscribers(0)?;
-    let pump =
-        Pump::start_capturing(session.options.pump.as_ref().unwrap_or(&sibling), &dir, &feed.pd_url())?;
+    let pump = Pump::start_capturing(&session.program("pump")?, &dir, &feed.pd_url())?;
     feed.wait_for_subscribers(1)?;
     Ok(pump)
 }

@@ -9,6 +9,7 @@ mod filllarge;
 mod fillrandomcommit;
 mod fillsync;
 mod gc;
+mod growth;
 mod grpcbare;
 mod grpcpull;
 mod grpcscan;
@@ -102,6 +103,12 @@ const BENCHMARKS: &[Benchmark] = &[
         about: "reparo takes back an UPDATE of --num rows by column, beside a writer; then a raw loader writes the same rows" },
     Benchmark { name: "mysql-binlog", run: drain::mysql_binlog, baseline: None,
         about: "a drainer writes --num rows as MySQL's binlog and as our files; then it and a MySQL serve them to mysqlbinlog" },
+    Benchmark { name: "keyless", run: growth::keyless, baseline: None,
+        about: "one batch updates a tenth of a keyless table in MariaDB and SQLite; with a tenth of --num rows, then with all" },
+    Benchmark { name: "tables", run: growth::tables, baseline: None,
+        about: "pumps, a drainer and reparo look work in a cluster with a tenth of --num tables, then with all" },
+    Benchmark { name: "regions", run: growth::regions, baseline: None,
+        about: "a pump captures from a tenth of --num idle regions, then from all, each for --duration or 10 s" },
     Benchmark { name: "copy", run: upkeep::copy, baseline: None,
         about: "a drainer copies --num rows from the real cluster in $BINLOG_CLUSTER; then Dumpling and a parallel load do" },
     Benchmark { name: "compare", run: upkeep::compare, baseline: None,

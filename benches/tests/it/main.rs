@@ -73,6 +73,19 @@ fn grpc_benchmarks_measure_a_pump_and_a_bare_server() {
 }
 
 #[test]
+fn the_benchmarks_of_growth_measure_two_sizes() {
+    let dir = tempfile::tempdir().unwrap();
+    let reports = run(dir.path(), &["--benchmarks=keyless,tables,regions", "--num=200", "--duration=1"]);
+    for (report, name) in reports.iter().zip(["MariaDB s", "look s", "pump MB"]) {
+        assert!(
+            figure(report, name) > 0.0 && figure(report, &format!("{name} at a tenth")) > 0.0,
+            "{report}"
+        );
+    }
+    assert_eq!(reports.len(), 3);
+}
+
+#[test]
 fn a_pump_captures_a_large_transaction_with_little_memory() {
     let dir = tempfile::tempdir().unwrap();
     let small = run(dir.path(), &["--benchmarks=capture", "--num=1000"]);

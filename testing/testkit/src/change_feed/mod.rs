@@ -78,11 +78,19 @@ pub fn read(name: &str, file: &str) -> anyhow::Result<Vec<Frame>> {
     Ok(frames)
 }
 
-/// Makes up the start of a recording: one region with all keys, whose scan finds nothing.
-pub(crate) fn one_region() -> Vec<Frame> {
-    let request = ChangeDataRequest { region_id: 1, request_id: 1, ..ChangeDataRequest::default() };
-    let messages = [Message::Request(request), Message::Event(message_of_rows(1, 1, vec![initialized()]))];
-    messages.map(|message| Frame { time: Duration::ZERO, store: 1, message }).into()
+/// A recording of regions without changes. The first one has the schema and all tables.
+pub(crate) fn idle_regions(count: u64) -> Vec<Frame> {
+    let boundary = |number: u64| match number % count {
+        0 => Bytes::new(),
+        _ => crate::fake_cluster::keys::encode(&[&b"t\x81"[..], &number.to_be_bytes()].concat()).into(),
+    };
+    let messages = (1..=count).flat_map(|region_id| {
+        let (start_key, end_key) = (boundary(region_id - 1), boundary(region_id));
+        let request =
+            ChangeDataRequest { region_id, request_id: 1, start_key, end_key, ..Default::default() };
+        [Message::Request(request), Message::Event(message_of_rows(region_id, 1, vec![initialized()]))]
+    });
+    messages.map(|message| Frame { time: Duration::ZERO, store: 1, message }).collect()
 }
 
 /// The commit_ts after which the recorded client began.

@@ -137,6 +137,17 @@ impl Player {
         subscribers.map(|(client, request_id)| (*client, *request_id)).collect()
     }
 
+    /// The subscribed regions, by client and request id.
+    pub(crate) fn subscribed_regions(&self) -> BTreeMap<(u64, u64), Vec<u64>> {
+        let mut regions = BTreeMap::<_, Vec<_>>::new();
+        for ((_, region), recorded) in &self.recorded {
+            for (client, request_id) in &recorded.subscribers {
+                regions.entry((*client, *request_id)).or_default().push(*region);
+            }
+        }
+        regions
+    }
+
     /// Whether the frame has changes of a region that no client has subscribed.
     pub(crate) fn lacks_subscriber(&self, frame: &Frame) -> bool {
         let Message::Event(message) = &frame.message else { return false };

@@ -37,7 +37,15 @@ impl FakeCluster {
     /// # Errors
     /// When etcd does not start.
     pub fn with_one_region() -> anyhow::Result<Self> {
-        let cluster = Self::with_feed(change_feed::one_region())?;
+        Self::with_regions(1)
+    }
+
+    /// Like [`Self::with_one_region`], but with further regions that never change.
+    ///
+    /// # Errors
+    /// When etcd does not start.
+    pub fn with_regions(count: u64) -> anyhow::Result<Self> {
+        let cluster = Self::with_feed(change_feed::idle_regions(count))?;
         while cluster.play_frame().is_some() {}
         Ok(cluster)
     }
@@ -129,11 +137,11 @@ impl FakeCluster {
         });
     }
 
-    /// Sends a resolved timestamp to those clients.
+    /// Sends a resolved timestamp for all subscribed regions.
     pub fn send_resolved(&self, ts: Ts) {
         self.with(|feed| {
-            for (client, request_id) in feed.player.subscribers(1, 1) {
-                let resolved_ts = Some(ResolvedTs { regions: vec![1], ts: ts.raw(), request_id });
+            for ((client, request_id), regions) in feed.player.subscribed_regions() {
+                let resolved_ts = Some(ResolvedTs { regions, ts: ts.raw(), request_id });
                 feed.send(client, ChangeDataEvent { events: Vec::new(), resolved_ts });
             }
         });
