@@ -256,6 +256,7 @@ impl Error {
             | Error::NotOnline { .. }
             | Error::SchemaFromTikv { .. }
             | Error::ClosedTooEarly { .. } => true,
+            Error::NotCaptured { .. } => false,
             Error::Rpc { status, .. } => match status.code() {
                 Code::Ok
                 | Code::Cancelled
