@@ -4,17 +4,17 @@ use bytes::{BufMut, Bytes};
 
 use super::{CodecError, JsonBinary, Reader, decimal, decode_bytes_key, put_uvarint, put_varint};
 
-const NIL: u8 = 0;
+pub(crate) const NIL: u8 = 0;
 const BYTES_KEY: u8 = 1;
-const BYTES: u8 = 2;
+pub(crate) const BYTES: u8 = 2;
 const INT_KEY: u8 = 3;
 const UINT_KEY: u8 = 4;
-const FLOAT: u8 = 5;
-const DECIMAL: u8 = 6;
+pub(crate) const FLOAT: u8 = 5;
+pub(crate) const DECIMAL: u8 = 6;
 const DURATION: u8 = 7;
-const VARINT: u8 = 8;
-const UVARINT: u8 = 9;
-const JSON: u8 = 10;
+pub(crate) const VARINT: u8 = 8;
+pub(crate) const UVARINT: u8 = 9;
+pub(crate) const JSON: u8 = 10;
 const VECTOR: u8 = 20;
 const MAX: u8 = 250;
 

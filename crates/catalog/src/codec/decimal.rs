@@ -14,6 +14,7 @@ const GROUP_BYTES: [usize; GROUP_DIGITS + 1] = [0, 1, 1, 2, 2, 3, 3, 4, 4, 4];
 const MAX_PRECISION: u8 = 81;
 
 /// Number of bytes of a decimal.
+#[inline]
 pub(crate) fn binary_size(precision: u8, scale: u8) -> Result<usize, CodecError> {
     if precision == 0 || precision > MAX_PRECISION || scale > precision {
         return Err(CodecError::invalid(format!("invalid decimal type ({precision},{scale})")));
@@ -83,14 +84,17 @@ pub fn decode_decimal(precision: u8, scale: u8, digits: &[u8]) -> Result<Box<str
                 let byte = byte ^ mask ^ std::mem::take(&mut flip);
                 value << 8 | u32::from(byte)
             });
-            if value >= 10u32.pow(width as u32) {
+            let (mut group, mut higher) = ([b'0'; GROUP_DIGITS], value);
+            for digit in group[..width].iter_mut().rev() {
+                (*digit, higher) = (b'0' + (higher % 10) as u8, higher / 10);
+            }
+            if higher > 0 {
                 return Err(CodecError::invalid(format!(
                     "a decimal's group of {width} digits holds {value}"
                 )));
             }
             nonzero |= value != 0;
-            for place in (0..width as u32).rev() {
-                let digit = b'0' + (value / 10u32.pow(place) % 10) as u8;
+            for &digit in &group[..width] {
                 significant |= digit != b'0';
                 if significant {
                     put(digit);

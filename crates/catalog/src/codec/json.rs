@@ -49,6 +49,7 @@ impl JsonBinary {
     ///
     /// # Errors
     /// When the bytes end too early, or the type is unknown.
+    #[inline]
     pub fn decode(reader: &mut Reader) -> Result<Self, CodecError> {
         let type_code = reader.byte()?;
         let len = body_len(type_code, reader.rest())?;
@@ -93,13 +94,15 @@ impl JsonBinary {
     }
 }
 
+#[cold]
 fn invalid(what: &str) -> CodecError {
     CodecError::invalid(format!("binary JSON: {what}"))
 }
 
+#[inline]
 fn u32_at(body: &[u8], at: usize) -> Result<usize, CodecError> {
-    let bytes = at.checked_add(4).and_then(|end| body.get(at..end)).ok_or_else(|| invalid("cut off"))?;
-    Ok(bytes.iter().rev().fold(0, |v, b| v << 8 | usize::from(*b)))
+    let bytes = body.get(at..).and_then(<[u8]>::first_chunk).ok_or_else(|| invalid("cut off"))?;
+    Ok(u32::from_le_bytes(*bytes) as usize)
 }
 
 pub(super) fn u64_of(body: &[u8]) -> Result<u64, CodecError> {
@@ -107,6 +110,7 @@ pub(super) fn u64_of(body: &[u8]) -> Result<u64, CodecError> {
 }
 
 /// Reads the length of a string. Returns the offset of its first byte, and the length.
+#[inline(always)]
 fn string_len(body: &[u8]) -> Result<(usize, usize), CodecError> {
     let mut len = 0usize;
     for (i, byte) in body.iter().take(5).enumerate() {
@@ -118,6 +122,7 @@ fn string_len(body: &[u8]) -> Result<(usize, usize), CodecError> {
     Err(invalid("invalid length of a string"))
 }
 
+#[inline(always)]
 fn body_len(type_code: u8, rest: &[u8]) -> Result<usize, CodecError> {
     match type_code {
         OBJECT | ARRAY => match u32_at(rest, 4)? {
@@ -212,6 +217,10 @@ fn write(type_code: u8, body: &[u8], depth: usize, out: &mut Out<'_>) -> Result<
 fn write_container(type_code: u8, body: &[u8], depth: usize, out: &mut Out<'_>) -> Result<(), CodecError> {
     put(out, if type_code == OBJECT { "{" } else { "[" });
     for_each_element(type_code, body, |index, key, tp, value| {
+        // `for_each_element` has checked the length, and there is no more to check in these types.
+        if out.is_none() && depth < MAX_DEPTH && matches!(tp, INT | UINT | DOUBLE | STRING) {
+            return Ok(());
+        }
         if index > 0 {
             put(out, ", ");
         }

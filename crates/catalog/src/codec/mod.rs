@@ -2,8 +2,8 @@
 //! length before using it.
 
 mod bytes_key;
-mod datum;
-mod decimal;
+pub(crate) mod datum;
+pub(crate) mod decimal;
 mod float;
 mod json;
 mod json_build;
@@ -47,6 +47,7 @@ pub enum CodecError {
 }
 
 impl CodecError {
+    #[cold]
     pub(crate) fn invalid(what: impl Into<String>) -> Self {
         CodecError::Invalid(what.into())
     }

@@ -19,21 +19,30 @@ impl Reader {
     }
 
     /// Offset of the next byte.
+    #[inline]
     pub fn position(&self) -> usize {
         self.at
     }
 
+    /// Goes back to an earlier [`Reader::position`].
+    pub(crate) fn rewind(&mut self, position: usize) {
+        self.at = position;
+    }
+
     /// Whether all bytes have been read.
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.at >= self.bytes.len()
     }
 
     /// The bytes that have not been read yet.
+    #[inline]
     pub fn rest(&self) -> &[u8] {
         self.bytes.get(self.at..).unwrap_or(&[])
     }
 
     /// The next byte, without reading it.
+    #[inline]
     pub fn peek(&self) -> Option<u8> {
         self.bytes.get(self.at).copied()
     }
@@ -42,6 +51,7 @@ impl Reader {
     ///
     /// # Errors
     /// [`CodecError::Truncated`].
+    #[inline]
     pub fn byte(&mut self) -> Result<u8, CodecError> {
         let Some(byte) = self.peek() else { return Err(CodecError::Truncated { at: self.at, wanted: 1 }) };
         self.at += 1;
@@ -52,6 +62,7 @@ impl Reader {
     ///
     /// # Errors
     /// [`CodecError::Truncated`].
+    #[inline]
     pub fn slice(&mut self, len: usize) -> Result<&[u8], CodecError> {
         let Some(slice) = self.bytes.get(self.at..).and_then(|rest| rest.get(..len)) else {
             return Err(CodecError::Truncated { at: self.at, wanted: len });
@@ -64,6 +75,7 @@ impl Reader {
     ///
     /// # Errors
     /// [`CodecError::Truncated`].
+    #[inline]
     pub fn take(&mut self, len: usize) -> Result<Bytes, CodecError> {
         let start = self.at;
         self.slice(len)?;
@@ -83,6 +95,7 @@ impl Reader {
     ///
     /// # Errors
     /// When the bytes end too early, or the number needs more than 64 bits.
+    #[inline]
     pub fn uvarint(&mut self) -> Result<u64, CodecError> {
         varint::read(|| self.byte())?.ok_or_else(|| {
             CodecError::invalid(format!("a varint before offset {} does not fit into 64 bits", self.at))
@@ -93,6 +106,7 @@ impl Reader {
     ///
     /// # Errors
     /// As [`Reader::uvarint`].
+    #[inline]
     pub fn varint(&mut self) -> Result<i64, CodecError> {
         let raw = self.uvarint()?;
         Ok((raw >> 1) as i64 ^ -((raw & 1) as i64))

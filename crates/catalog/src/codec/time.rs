@@ -36,6 +36,7 @@ impl PackedTime {
     ///
     /// # Errors
     /// When a part is out of range.
+    #[inline]
     pub fn unpack(packed: u64) -> Result<Self, CodecError> {
         let bits = |shift: u32, width: u32| packed >> shift & ((1 << width) - 1);
         let year_month = packed >> 46;

@@ -122,7 +122,7 @@ impl RowConverter {
                 if !is_visible {
                     return Ok(None);
                 }
-                let mut out = Vec::with_capacity(256);
+                let mut out = Vec::with_capacity(room_for(&old) + room_for(&new));
                 self.encode_with_row_id(&handle, &old, &mut out);
                 self.encode_with_row_id(&handle, &new, &mut out);
                 let split = is_unique.then(|| [self.delete(&handle, &old), self.insert(&handle, &new)]);
@@ -208,7 +208,7 @@ impl RowConverter {
     }
 
     fn insert(&self, handle: &[Datum], image: &Image) -> Mutation {
-        let mut out = Vec::with_capacity(128);
+        let mut out = Vec::with_capacity(room_for(image));
         handle.iter().for_each(|datum| datum.encode(&mut out));
         if image.iter().all(Option::is_none) {
             out.push(NO_COLUMNS);
@@ -218,7 +218,7 @@ impl RowConverter {
     }
 
     fn delete(&self, handle: &[Datum], image: &Image) -> Mutation {
-        let mut out = Vec::with_capacity(128);
+        let mut out = Vec::with_capacity(room_for(image));
         self.encode_with_row_id(handle, image, &mut out);
         Mutation::Delete(out.into())
     }
@@ -239,6 +239,16 @@ impl RowConverter {
             }
         }
     }
+}
+
+/// About how many bytes an encoded image has. A buffer that has to grow costs more than the encoding.
+fn room_for(image: &Image) -> usize {
+    let len = |datum: &Option<Datum>| match datum {
+        Some(Datum::Bytes(bytes)) => bytes.len(),
+        Some(Datum::Json(json)) => json.body.len(),
+        _ => 0,
+    };
+    16 * (image.len() + 1) + image.iter().map(len).sum::<usize>()
 }
 
 /// The value that TiDB reads if a stored row lacks the column.

@@ -62,13 +62,13 @@ impl Plan {
                 continue;
             };
             hint = at + 1;
-            let value = self.read_value(&mut reader, offset)?;
+
             let half = match before.get(offset) {
                 Some(None) => &mut before,
                 _ => &mut after,
             };
             match half.get_mut(offset) {
-                Some(free @ None) => *free = Some(value),
+                Some(free @ None) => self.read_value(&mut reader, offset, free)?,
                 _ => {
                     return Err(Error::row(format!(
                         "column {} appears more than twice",
@@ -97,9 +97,15 @@ impl Plan {
         self.target.columns.get(offset).map_or("?", |c| c.name.as_str())
     }
 
-    fn read_value(&self, reader: &mut Reader, offset: usize) -> Result<Value, Error> {
-        let datum = Datum::decode(reader)?;
-        self.convert(offset, |ty| value_of(datum, ty))
+    #[inline(always)]
+    fn read_value(&self, reader: &mut Reader, offset: usize, out: &mut Option<Value>) -> Result<(), Error> {
+        let start = reader.position();
+        if self.forms[offset].read(reader, out).is_none() {
+            reader.rewind(start);
+            let datum = Datum::decode(reader)?;
+            *out = Some(self.convert(offset, |ty| value_of(datum, ty))?);
+        }
+        Ok(())
     }
 
     fn convert(
@@ -147,16 +153,21 @@ impl Plan {
             if row[offset].is_some() {
                 return Err(Error::row(format!("column {} appears twice", self.column_name(offset))));
             }
-            row[offset] = Some(self.read_value(reader, offset)?);
+            self.read_value(reader, offset, &mut row[offset])?;
         }
         Ok(row)
     }
 }
 
 /// The next column's id; `None` at the end of the row.
+#[inline(always)]
 pub(super) fn next_id(reader: &mut Reader) -> Result<Option<i64>, Error> {
     match reader.peek() {
         None => Ok(None),
+        Some(crate::codec::datum::VARINT) => {
+            reader.byte()?;
+            Ok(Some(reader.varint()?))
+        }
         Some(NO_COLUMNS) => {
             reader.byte()?;
             if reader.is_empty() {

@@ -30,13 +30,13 @@ pub(crate) fn for_each_column<E: From<CodecError>>(
     let large = head[1] & LARGE != 0;
     let not_null = usize::from(u16::from_le_bytes([head[2], head[3]]));
     let null = usize::from(u16::from_le_bytes([head[4], head[5]]));
-    let ids = read_numbers(&mut reader, not_null + null, if large { 4 } else { 1 })?;
-    let ends = read_numbers(&mut reader, not_null, if large { 4 } else { 2 })?;
+    let ids = read_numbers(row, &mut reader, not_null + null, if large { 4 } else { 1 })?;
+    let mut ends = read_numbers(row, &mut reader, not_null, if large { 4 } else { 2 })?;
     let data = row.slice(reader.position()..);
     let mut start = 0;
-    for (i, id) in ids.iter().enumerate() {
-        let Some(end) = ends.get(i).copied() else {
-            each(*id as i64, None)?;
+    for id in ids {
+        let Some(end) = ends.next() else {
+            each(id as i64, None)?;
             continue;
         };
         if start > end || end > data.len() {
@@ -46,15 +46,23 @@ pub(crate) fn for_each_column<E: From<CodecError>>(
             ))
             .into());
         }
-        each(*id as i64, Some(data.slice(start..end)))?;
+        each(id as i64, Some(data.slice(start..end)))?;
         start = end;
     }
     Ok(())
 }
 
-fn read_numbers(reader: &mut Reader, count: usize, width: usize) -> Result<Vec<usize>, CodecError> {
-    let bytes = reader.slice(count * width)?;
-    Ok(bytes.chunks_exact(width).map(|c| c.iter().rev().fold(0, |v, b| v << 8 | usize::from(*b))).collect())
+fn read_numbers<'a>(
+    row: &'a [u8],
+    reader: &mut Reader,
+    count: usize,
+    width: usize,
+) -> Result<impl Iterator<Item = usize> + use<'a>, CodecError> {
+    let start = reader.position();
+    reader.slice(count * width)?;
+    Ok(row[start..reader.position()]
+        .chunks_exact(width)
+        .map(|c| c.iter().rev().fold(0, |v, b| v << 8 | usize::from(*b))))
 }
 
 /// Decodes a column's value.

@@ -13,6 +13,7 @@ mod lost_partitions;
 mod plan;
 mod project;
 mod text;
+mod usual_form;
 
 pub(crate) use convert::{datum_of, value_of};
 pub(crate) use converter::stored_bytes;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::LostPartitions;
 use super::text::{value_of_text, zero_value};
+use super::usual_form::UsualForm;
 use crate::codec::CodecError;
 use crate::{ChangeKind, Column, Error, Table, Value};
 
@@ -40,6 +41,8 @@ pub(crate) struct Plan {
     pub(crate) target: Arc<Table>,
     /// For each column that rows may have: its id and its offset in the target. Sorted by id.
     slots: Vec<(i64, usize)>,
+    /// For each column of the target.
+    pub(super) forms: Vec<UsualForm>,
     pub(crate) handle: Handle,
     pub(crate) absent: Vec<Absent>,
     /// The partitions of `source` whose rows `target` has lost.
@@ -83,7 +86,8 @@ impl Plan {
             }
         };
         let absent = target.columns.iter().map(|c| value_if_absent(c, &source)).collect();
-        Ok(Plan { source, target, slots, handle, absent, lost_partitions: None, is_doubtful: false })
+        let forms = target.columns.iter().map(|column| UsualForm::of(&column.ty)).collect();
+        Ok(Plan { source, target, slots, forms, handle, absent, lost_partitions: None, is_doubtful: false })
     }
 
     /// Returns what is left of a decoded change. `None`: its row went with its partition.
@@ -104,6 +108,7 @@ impl Plan {
 
     /// Finds a column by its id. Returns its offset in the target, and its position in `slots`. Tries the position
     /// `hint` first, which avoids the search when a row lists its columns in id order.
+    #[inline]
     pub(crate) fn slot(&self, id: i64, hint: usize) -> Option<(usize, usize)> {
         match self.slots.get(hint) {
             Some((at, offset)) if *at == id => Some((*offset, hint)),
