@@ -72,12 +72,12 @@ impl Compressor {
 /// Appends `raw`, compressed if that is shorter. Returns the codec.
 fn compress(context: &mut CCtx<'static>, raw: &[u8], out: &mut Vec<u8>) -> u8 {
     let start = out.len();
-    out.resize(start + zstd_safe::compress_bound(raw.len()), 0);
-    match context.compress2(&mut out[start..], raw) {
-        Ok(length) if length < raw.len() => {
-            out.truncate(start + length);
-            ZSTD
-        }
+    out.reserve(zstd_safe::compress_bound(raw.len()));
+    // With a cursor, zstd writes into the spare room, which need not be zeroed first.
+    let mut end = std::io::Cursor::new(&mut *out);
+    end.set_position(start as u64);
+    match context.compress2(&mut end, raw) {
+        Ok(length) if length < raw.len() => ZSTD,
         _ => {
             out.truncate(start);
             out.extend_from_slice(raw);

@@ -43,6 +43,8 @@ pub(crate) struct LogWriter {
     deletions: Vec<DeleteAfterFlush>,
     prewrite_reader: PrewriteReader,
     value_buffer: Vec<u8>,
+    /// The next batch is probably about as large as the last ones. A batch that grows is copied.
+    batch_capacity: usize,
 }
 
 /// The size of a batch. This limits the memory, and how long small writes wait.
@@ -51,6 +53,8 @@ pub(crate) struct LogWriter {
 /// the files of `log` is complete, the files have every record with its commit_ts. `recovery::salvage` relies
 /// on this.
 const BATCH_BYTES: usize = 1 << 20;
+/// With room for the record that fills it.
+const FULL_BATCH_BYTES: usize = BATCH_BYTES + BATCH_BYTES / 8;
 
 /// A function that the log writer calls between two batches, so that small writes need not wait for large
 /// records.
@@ -65,6 +69,7 @@ impl LogWriter {
             deletions: Vec::new(),
             prewrite_reader: PrewriteReader::default(),
             value_buffer: Vec::new(),
+            batch_capacity: 0,
         }
     }
 
@@ -81,7 +86,7 @@ impl LogWriter {
         }
         self.failpoints.hit(FailPoint::BeforeLogWrite)?;
         let db = Arc::clone(&self.db);
-        let mut batch = db.batch(64 << 10);
+        let mut batch = db.batch(self.batch_capacity);
         let mut gap_markers = db.batch(0);
         for (index, record) in records.iter().enumerate() {
             let FinishedRecord { start_ts, marker_location, .. } = *record;
@@ -129,7 +134,7 @@ impl LogWriter {
                 records.get(index + 1).is_some_and(|next| next.commit_ts == record.commit_ts);
             if batch.bytes() >= BATCH_BYTES && !same_commit_ts {
                 stats.bytes += batch.bytes();
-                db.write(std::mem::replace(&mut batch, db.batch(64 << 10)), Durability::Memory)?;
+                db.write(std::mem::replace(&mut batch, db.batch(FULL_BATCH_BYTES)), Durability::Memory)?;
                 commit_small_writes()?;
             }
         }
@@ -137,6 +142,7 @@ impl LogWriter {
             stats.bytes += batch.bytes();
             db.write(batch, Durability::Memory)?;
         }
+        self.batch_capacity = (2 * stats.bytes).max(self.batch_capacity / 2).min(FULL_BATCH_BYTES);
         if !gap_markers.is_empty() {
             db.write(gap_markers, Durability::Logged)?;
         }
@@ -155,7 +161,7 @@ impl LogWriter {
         }
         self.failpoints.hit(FailPoint::BeforeLogWrite)?;
         let db = Arc::clone(&self.db);
-        let mut batch = db.batch(64 << 10);
+        let mut batch = db.batch(FULL_BATCH_BYTES);
         for (index, fragment) in fragments.iter().enumerate() {
             let Fragment { commit_ts, start_ts, schema_version, ddl, sequence, last, .. } = *fragment;
             let payload_checksum = record::payload_checksum(&fragment.payload);
@@ -166,7 +172,7 @@ impl LogWriter {
             stats.records += usize::from(last);
             if batch.bytes() >= BATCH_BYTES || index + 1 == fragments.len() {
                 stats.bytes += batch.bytes();
-                db.write(std::mem::replace(&mut batch, db.batch(64 << 10)), Durability::Memory)?;
+                db.write(std::mem::replace(&mut batch, db.batch(FULL_BATCH_BYTES)), Durability::Memory)?;
             }
         }
         self.log_bytes += stats.bytes;
@@ -254,7 +260,7 @@ impl LogWriter {
             batch.put(Cf::Log, &log_key(record, fragment), &self.value_buffer);
             if batch.bytes() >= BATCH_BYTES && fragment + 1 < fragments {
                 stats.bytes += batch.bytes();
-                db.write(std::mem::replace(batch, db.batch(64 << 10)), Durability::Memory)?;
+                db.write(std::mem::replace(batch, db.batch(FULL_BATCH_BYTES)), Durability::Memory)?;
                 commit_small_writes()?;
             }
         }
