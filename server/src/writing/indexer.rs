@@ -70,9 +70,11 @@ fn build_index(context: &SharedContext, runtime: &Handle, stop: &CancellationTok
         };
         runtime.block_on(async {
             tokio::select! {
-                () = stop.cancelled() => {}
-                () = tokio::time::sleep(pause) => {}
-            }
+            // A timer must not be polled once the runtime shuts down.
+            biased;
+                            () = stop.cancelled() => {}
+                            () = tokio::time::sleep(pause) => {}
+                        }
         });
     }
     if let Some(indexer) = indexer
