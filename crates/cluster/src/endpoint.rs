@@ -61,6 +61,10 @@ pub(crate) fn channel(url: &str, tls: Option<&Tls>) -> Result<Channel, Error> {
         .map_err(bad_url)?
         .connect_timeout(CONNECT_TIMEOUT)
         .tcp_nodelay(true)
+        // A change feed is one busy stream. Each frame and each update of the window costs a system call.
+        .max_frame_size(256 << 10)
+        .initial_stream_window_size(8 << 20)
+        .initial_connection_window_size(16 << 20)
         .tcp_keepalive(Some(Duration::from_secs(30)))
         .http2_keep_alive_interval(Duration::from_secs(10))
         .keep_alive_timeout(Duration::from_secs(5));

@@ -110,6 +110,10 @@ impl TableRows {
             Mutation::Insert(row) => (2, row),
         };
         self.counts[kind] += 1;
+        // Room for a small transaction, so that the buffer need not grow row by row.
+        if self.recent.is_empty() {
+            self.recent.reserve((16 * row.len()).min(8 << 10));
+        }
         prost::encoding::bytes::encode(KINDS[kind].1, row, &mut self.recent);
     }
 

@@ -124,6 +124,8 @@ impl PumpClient {
             .connect_timeout(CONNECT_TIMEOUT)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+            // The pump writes each frame with a system call, and the default has 16 KiB.
+            .max_frame_size(256 << 10)
             .tcp_nodelay(true);
         endpoint = set_keepalive(endpoint);
         let unavailable = |why: String| Error::Rpc {
