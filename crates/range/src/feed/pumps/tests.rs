@@ -23,6 +23,7 @@ fn source(safe_point: u64, gaps: &[(u64, u64)]) -> Pumps {
         is_original: false,
         store: None,
         client: None,
+        captured: Default::default(),
     };
     Pumps {
         cluster: ClusterId(1),
@@ -37,6 +38,7 @@ fn source(safe_point: u64, gaps: &[(u64, u64)]) -> Pumps {
         connect: ConnectOptions::default(),
         schema_source: None,
         temporary_store: None,
+        only_shows: false,
     }
 }
 
