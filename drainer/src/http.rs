@@ -22,7 +22,7 @@ type ArcContext = Arc<Context>;
 const SUCCESS: i32 = 200;
 const FAILURE: i32 = 3;
 
-/// Returns all endpoints. `/metrics` is open to everybody.
+/// Returns all endpoints. `/metrics`, `/health` and `/ready` are open to everybody.
 pub(crate) fn router(context: ArcContext) -> Router {
     let guard = context.settings.http_guard.clone();
     let original_routes = Router::new()
@@ -40,11 +40,26 @@ pub(crate) fn router(context: ArcContext) -> Router {
         .route("/compare/{table}", put(compare));
     Router::new()
         .route("/metrics", get(metrics))
+        // A drainer that cannot go on ends its process. So one that answers is healthy.
+        .route("/health", get(async || "ok\n"))
+        .route("/ready", get(ready))
         .merge(binlog_monitor::assets())
         .merge(guard.protect_originals(original_routes))
         .merge(guard.protect(guarded_routes))
         .fallback(not_found)
         .with_state(context)
+}
+
+/// `GET /ready`: 200 if the drainer is online and reads from its pumps, otherwise 503 with the reason.
+async fn ready(State(context): State<ArcContext>) -> (StatusCode, String) {
+    let reason = match (context.node.state(), context.stream_status()) {
+        (binlog_cluster::NodeState::Online, Some(_)) => return (StatusCode::OK, "ok\n".to_owned()),
+        (binlog_cluster::NodeState::Online, None) => {
+            "the drainer does not read from pumps yet: see /status\n".to_owned()
+        }
+        (state, _) => format!("the drainer is {state}\n"),
+    };
+    (StatusCode::SERVICE_UNAVAILABLE, reason)
 }
 
 /// `GET /`: the drainer's state, for people.

@@ -87,10 +87,12 @@ async fn a_drainer_waits_for_its_first_pump_and_takes_a_new_one_before_it_is_onl
         if !status.contains("\"WaitsFor\":\"starting\"") {
             break;
         }
-        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        tokio::time::sleep(Duration::from_millis(20)).await;
         status = http(&drainer.addr, "GET /status").await;
     }
     assert!(status.contains("\"PumpPos\":{}") && status.contains("no pump is registered"), "{status}");
+    assert!(http(&drainer.addr, "GET /health").await.starts_with("HTTP/1.1 200"));
+    assert!(http(&drainer.addr, "GET /ready").await.starts_with("HTTP/1.1 503"));
     let a = site.pump("pump-a").await;
     let mut workload =
         Workload::connect(&site.cluster(), Options { seed: 7, accounts: 10, ..Options::default() })
@@ -102,6 +104,7 @@ async fn a_drainer_waits_for_its_first_pump_and_takes_a_new_one_before_it_is_onl
     let b = site.pump("pump-b").await;
     let status = http(&drainer.addr, "GET /status").await;
     assert!(status.contains("\"pump-a\":") && status.contains("\"pump-b\":"), "{status}");
+    assert!(http(&drainer.addr, "GET /ready").await.starts_with("HTTP/1.1 200"));
     assert!(http(&drainer.addr, "GET /commit_ts").await.contains("\"code\": 200"));
     let metrics = http(&drainer.addr, "GET /metrics").await;
     for name in [
