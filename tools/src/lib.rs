@@ -22,4 +22,4 @@ mod generate;
 mod process;
 mod stdout;
 
-pub use process::{binlogctl, main};
+pub use process::{binlogctl, main, run_as_called};

@@ -10,22 +10,35 @@ use binlog_types::SystemClock;
 use crate::command::Command;
 use crate::ctl;
 
+fn program(name: &str) -> Option<fn(Vec<OsString>) -> ExitCode> {
+    match name {
+        "pump" => Some(binlog_server::main),
+        "drainer" => Some(binlog_drainer::main),
+        #[cfg(feature = "arbiter")]
+        "arbiter" => Some(binlog_arbiter::main),
+        "reparo" => Some(binlog_reparo::main),
+        "binlogctl" => Some(binlogctl),
+        _ => None,
+    }
+}
+
+/// Runs the program under whose name the executable was called. Under any other name, it is `tools`.
+pub fn run_as_called(mut command_line: impl Iterator<Item = OsString>) -> ExitCode {
+    if let Some((commit, time)) = option_env!("BINLOG_COMMIT").and_then(|text| text.split_once(' ')) {
+        binlog_cli::set_build(commit, time);
+    }
+    let path = std::path::PathBuf::from(command_line.next().unwrap_or_default());
+    let program = path.file_name().and_then(|name| program(name.to_str()?));
+    program.unwrap_or(main)(command_line.collect())
+}
+
 /// Runs one command of `tools`, and returns the exit code of the process. `args` is the command line without the program's name.
 ///
 /// `tools pump …` runs the pump, and likewise for `drainer`, `arbiter`, `reparo` and `binlogctl`. So the playground needs
 /// only one executable, and building it takes only one link step.
 pub fn main(mut args: Vec<OsString>) -> ExitCode {
     binlog_cli::prevent_core_dumps();
-    let program: Option<fn(Vec<OsString>) -> ExitCode> = match args.first().and_then(|word| word.to_str()) {
-        Some("pump") => Some(binlog_server::main),
-        Some("drainer") => Some(binlog_drainer::main),
-        #[cfg(feature = "arbiter")]
-        Some("arbiter") => Some(binlog_arbiter::main),
-        Some("reparo") => Some(binlog_reparo::main),
-        Some("binlogctl") => Some(binlogctl),
-        _ => None,
-    };
-    if let Some(program) = program {
+    if let Some(program) = args.first().and_then(|word| program(word.to_str()?)) {
         args.remove(0);
         return program(args);
     }

@@ -59,4 +59,4 @@ pub use secret::{SecretError, SecretKey, secret_key};
 pub use server_url::{ServerUrl, ServerUrlError};
 pub use show::without_password;
 pub use signal::{catch_signals, shutdown_signal, stop_on};
-pub use version::version_text;
+pub use version::{set_build, version_text};

@@ -10,11 +10,19 @@ pub(crate) struct BuildInfo {
     pub(crate) platform: String,
 }
 
+static BUILD: std::sync::OnceLock<(&str, &str)> = std::sync::OnceLock::new();
+
+/// Sets the commit and its time. Only the last crate of a build knows them, so that a commit does not rebuild the others.
+pub fn set_build(commit: &'static str, time: &'static str) {
+    let _ = BUILD.set((commit, time));
+}
+
 pub(crate) fn build_info() -> BuildInfo {
+    let (commit, time) = BUILD.get().copied().unwrap_or(("unknown", "unknown"));
     BuildInfo {
         release: concat!("v", env!("CARGO_PKG_VERSION")),
-        commit: option_env!("BINLOG_GIT_HASH").unwrap_or("unknown"),
-        build_time: option_env!("BINLOG_BUILD_TS").unwrap_or("unknown"),
+        commit: option_env!("BINLOG_GIT_HASH").unwrap_or(commit),
+        build_time: option_env!("BINLOG_BUILD_TS").unwrap_or(time),
         go_version: concat!("none, rust", env!("CARGO_PKG_RUST_VERSION")),
         platform: format!("{}/{}", std::env::consts::OS, architecture()),
     }

@@ -1,4 +1,4 @@
-//! The `tools` program.
+//! The executable that is `tools`, or any other program under whose name it is called.
 
 use std::process::ExitCode;
 
@@ -6,5 +6,25 @@ use std::process::ExitCode;
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
-    binlog_tools::main(std::env::args_os().skip(1).collect())
+    if cfg!(target_feature = "crt-static") {
+        use_built_in_name_services();
+    }
+    binlog_tools::run_as_called(std::env::args_os())
+}
+
+/// A static glibc would load the modules that `/etc/nsswitch.conf` names. Those of another version of glibc crash it.
+/// `files` and `dns` are built in since 2.34. See `nss.h` of glibc.
+#[allow(unsafe_code, reason = "no crate wraps this function")]
+fn use_built_in_name_services() {
+    #[cfg(target_env = "gnu")]
+    for (database, services) in [(c"hosts", c"files dns"), (c"services", c"files"), (c"passwd", c"files")] {
+        unsafe extern "C" {
+            fn __nss_configure_lookup(
+                database: *const std::ffi::c_char,
+                services: *const std::ffi::c_char,
+            ) -> std::ffi::c_int;
+        }
+        // SAFETY: both arguments are static C strings, and no other thread looks up names yet.
+        unsafe { __nss_configure_lookup(database.as_ptr(), services.as_ptr()) };
+    }
 }
