@@ -11,6 +11,7 @@ mod early_index_drop;
 mod large;
 mod lost_rows;
 mod notices;
+mod omitted;
 mod partial_history;
 mod partition_writes;
 mod payload;
@@ -38,7 +39,7 @@ use state::{RemovedTable, State};
 use table_selection::TableSelection;
 
 pub use large::{InterpretedLarge, LargeTransaction};
-pub use partial_history::Omitted;
+pub use omitted::Omitted;
 pub use payload::PayloadReader;
 pub use remarks::{Remarks, SequenceValue, doubt_about};
 

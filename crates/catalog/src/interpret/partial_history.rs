@@ -3,33 +3,8 @@
 use binlog_proto::store::SchemaObject;
 use binlog_types::TableId;
 
-use super::{Interpreter, Start};
+use super::{Interpreter, Omitted, Start};
 use crate::Error;
-
-/// The tables and jobs that a pump has left out of the schema history, because the reader does not select them.
-#[derive(Debug, Default)]
-pub struct Omitted {
-    /// Both lists are sorted.
-    tables: Vec<i64>,
-    jobs: Vec<i64>,
-}
-
-impl Omitted {
-    /// Takes the ids in any order.
-    pub fn new(mut tables: Vec<i64>, mut jobs: Vec<i64>) -> Self {
-        tables.sort_unstable();
-        jobs.sort_unstable();
-        Omitted { tables, jobs }
-    }
-
-    pub(super) fn has_table(&self, id: i64) -> bool {
-        self.tables.binary_search(&id).is_ok()
-    }
-
-    pub(super) fn has_job(&self, id: i64) -> bool {
-        self.jobs.binary_search(&id).is_ok()
-    }
-}
 
 impl Interpreter {
     /// Skips the rows of these tables and the records of these jobs, unless the schema history has them.
