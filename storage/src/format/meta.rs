@@ -142,7 +142,7 @@ mod tests {
         assert_eq!(Stamp::decode(&newer.encode()), Err(refused));
         let captured = Stamp { required_features: CAPTURED, ..stamp };
         assert_eq!(Stamp::decode(&captured.encode()), Ok(captured));
-        let unknown = Stamp { required_features: 2, ..stamp };
+        let unknown = Stamp { required_features: KNOWN_FEATURES + 1, ..stamp };
         assert!(matches!(Stamp::decode(&unknown.encode()), Err(FormatError::Newer { .. })));
         assert!(Stamp::decode(&stamp.encode()[1..]).is_err());
     }

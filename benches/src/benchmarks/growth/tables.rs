@@ -10,9 +10,11 @@ use binlog_catalog::meta::{self, JobSpec, job_type};
 use binlog_catalog::{ColumnType, Database, Table, TableBuilder, Value};
 use binlog_proto::binlog::pump_client::PumpClient;
 use binlog_proto::binlog::{Binlog, BinlogType, WriteBinlogReq};
-use binlog_testkit::{FakeCluster, Process, free_port};
+use binlog_testkit::{FakeCluster, Process, free_port, wait_until};
 use binlog_types::{JobId, SchemaVersion, TableId, Ts};
 use prost::Message as _;
+use sqlx::sqlite::SqliteConnectOptions;
+use sqlx::{AssertSqlSafe, ConnectOptions as _};
 
 use super::regions::wait_until_captured;
 use crate::child::Pump;
@@ -63,7 +65,15 @@ fn with_binlogs(
         let row = insert_row(&table, 7, &vec![Some(Value::Int(7)); 10])?;
         let prewrite_value = Some(prewrite_value(table.version, vec![(table.id, vec![row])]));
         commit(cluster, &pump, [ddl, Binlog { prewrite_value, ..Binlog::default() }])?;
-        drainer.wait_for_output(&table.name, LIMIT)
+        let query = format!(r#"SELECT id FROM "db{}.{}""#, number / TABLES_PER_DATABASE, table.name);
+        let (runtime, replica) =
+            (rpc::runtime()?, SqliteConnectOptions::new().filename(dir.join("replica.db")).read_only(true));
+        let read = async || {
+            sqlx::raw_sql(AssertSqlSafe(query.clone())).fetch_one(&mut replica.connect().await?).await
+        };
+        let has_ended = wait_until(LIMIT, || runtime.block_on(read()).is_ok() || !drainer.is_running());
+        ensure!(has_ended && drainer.is_running(), "the row does not arrive:\n{}", drainer.output());
+        Ok(())
     };
     replicate(tables)?;
     let start = [meters[0].usage()?, meters[1].usage()?];

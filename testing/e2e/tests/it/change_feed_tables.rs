@@ -16,6 +16,7 @@ const SECOND: &str = "full_backup_point_recover_2";
 
 fn capturing_with(name: &str, flags: &[&str]) -> System {
     let mut system = capturing(name, 0);
+    system.cluster.wait_for_nobody();
     system.pump_flags = flags.iter().map(|flag| (*flag).to_owned()).collect();
     system.add_pump().unwrap();
     system
@@ -23,6 +24,10 @@ fn capturing_with(name: &str, flags: &[&str]) -> System {
 
 /// The changes up to `stop`, or the error.
 fn look(from: &str, stop: Ts, flags: &[&str]) -> Result<String, String> {
+    if !flags.is_empty() {
+        // Reparo checks names before it waits for the range. The pump may not have seen their CREATE yet.
+        look(from, stop, &[])?;
+    }
     let mut command = Command::new(program("reparo"));
     command.args(["look", "-format=json", "-from", from, &format!("-stop-tso={stop}")]).args(flags);
     output_of(command.output().unwrap()).map(|(changes, _)| changes)
@@ -41,8 +46,15 @@ fn selected_tables_have_the_same_changes_as_in_a_full_capture() {
         full.cluster.play_until(Ts::MAX);
         for tables in selections {
             let mut system = capturing_with(name, &[tables]);
-            system.cluster.play_until(point(name, if name == "ddl" { "s080" } else { "large" }));
-            system.kill_pump(0);
+            let play_slowly = |system: &System, to: Ts| {
+                while system.cluster.now() < to {
+                    system.cluster.play_until(system.cluster.now().next());
+                    std::thread::sleep(std::time::Duration::from_millis(20));
+                }
+            };
+            // At first, the pump meets the DDLs one by one. After the restart, it meets many at once.
+            play_slowly(&system, point(name, if name == "ddl" { "s080" } else { "large" }));
+            system.pause_pump(0).unwrap();
             system.start_pump(0).unwrap();
             system.cluster.play_until(Ts::MAX);
             let expected = look(&pumps(&full), end, &[tables]).unwrap();

@@ -60,8 +60,15 @@ impl FakeCluster {
             cluster.members.push(member);
         }
         let (player, streams) = (Player::new(&frames), BTreeMap::new());
-        *cluster.state.feed.lock() =
-            Some(Feed { player, store_urls, unplayed: frames.into(), streams, last_client: 0, has_v2: true });
+        *cluster.state.feed.lock() = Some(Feed {
+            player,
+            store_urls,
+            unplayed: frames.into(),
+            streams,
+            last_client: 0,
+            has_v2: true,
+            patience: SUBSCRIBER_PATIENCE,
+        });
         Ok(cluster)
     }
 
@@ -79,6 +86,11 @@ impl FakeCluster {
         self.with(|feed| feed.has_v2 = false);
     }
 
+    /// For clients that leave out regions: plays on without waiting for their subscriptions.
+    pub fn wait_for_nobody(&self) {
+        self.with(|feed| feed.patience = Duration::ZERO);
+    }
+
     /// Plays the recording until a store has sent a resolved timestamp of at least `ts`, or to its end.
     pub fn play_until(&self, ts: Ts) {
         while self.now() < ts {
@@ -88,7 +100,7 @@ impl FakeCluster {
                         || !feed.unplayed.front().is_some_and(|frame| feed.player.lacks_subscriber(frame))
                 })
             };
-            wait_until(SUBSCRIBER_PATIENCE, is_ready);
+            wait_until(self.with(|feed| feed.patience), is_ready);
             let Some(resolved) = self.play_frame() else { return };
             self.stop_time_at(Ts::new(resolved).max(self.now()));
         }
