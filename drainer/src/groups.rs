@@ -128,7 +128,7 @@ pub(crate) const HTTP: Group =
     Group::new("HTTP", &[HTTP_TOKEN_FILE, HTTP_GUARD_ALL, METRICS_ADDR, METRICS_INTERVAL]);
 
 pub(crate) const NOT_SUPPORTED: Group = Group {
-    title: "Not supported yet",
+    title: "Not supported",
     note: "Oracle. The drainer refuses settings that ask for it:",
     names_only: true,
     flags: &[],

@@ -154,9 +154,10 @@ binlog_cli::settings! {
             /// Restore even if somebody changed rows in the destination. Those changes are lost.
             overwrite_live: bool = switch(),
             /// You have loaded the backup of -full-backup yourself, so only apply the binlogs after it.
+            /// `backup` ignores it.
             loaded: bool = switch(),
             /// The time zone of the TIMESTAMPs in a backup by Dumpling, which does not save it: that of the
-            /// dumped TiDB, such as +08:00.
+            /// dumped TiDB, such as +08:00. `backup` ignores it.
             backup_time_zone: String = text("ZONE"),
             /// Dumpling's --escape-backslash for this backup. auto: read the files first, and take true
             /// unless they show otherwise.

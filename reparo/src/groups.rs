@@ -78,9 +78,8 @@ pub(crate) const TLS: Group = Group::new(
 );
 
 /// The flags that predate `-from`, `-start`, `-stop`, `-into`, `-format` and `-out`. They still work as before.
-pub(crate) const OLDER_NAMES: Group = Group::new("Older names", &[])
-    .note("These still work. docs/configuration.md explains them:")
-    .names_only();
+pub(crate) const OLDER_NAMES: Group =
+    Group::new("Older names", &[]).note("These work, too. docs/configuration.md explains them:").names_only();
 
 pub(crate) const COMPATIBILITY: Group = Group::compatibility(&[Flag::switch(
     "safe-mode",
