@@ -1,0 +1,5 @@
+apiVersion: v2
+name: tidb-binlog
+description: Pumps and drainers beside a cluster of the TiDB Operator
+version: 0.1.0
+appVersion: 0.1.0

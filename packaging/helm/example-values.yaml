@@ -1,0 +1,5 @@
+image: registry.example.com/tidb-binlog:0.1.0
+drainers:
+  replica:
+    configSecret: replica-settings
+    args: ["-source=mysql://reader@basic-tidb:4000", -copy]
