@@ -438,7 +438,7 @@ fn name_and_definition<'a>(table: &'a KeyedTable<'_>) -> Option<(TableName, &'a 
     Some((TableName::of(&layout.table), &layout.table.table))
 }
 
-/// Plans the changes of keyless tables, in transactions of at most `max_bytes` changes.
+/// Plans the changes of keyless tables, in transactions of about `max_bytes`.
 pub(crate) fn plan_keyless(
     changes: &[OrderedChange<'_>],
     max_bytes: usize,

@@ -20,6 +20,8 @@ use crate::support::{Reparo, clear, dump, schemas, start_drainer, start_pumps, w
 
 /// Enough for a transaction that arrives in chunks.
 const LARGE_ROWS: i64 = 12_000;
+/// More keyless rows than the sink writes in one transaction.
+const HUGE_ROWS: i64 = 52_000;
 const TEXT_BYTES: usize = 400;
 
 fn to(server: &SqlServer) -> String {
@@ -135,8 +137,8 @@ async fn a_large_transaction_is_completed_or_not_begun() {
     wait_for_checkpoint(&mut drainer, source.last_commit(), || checkpoint(&server));
 
     // The drainer is killed when it has applied the first rows, and waits for the lock on the last one.
-    let lock = lock(&server, format!("BEGIN; INSERT INTO {table} VALUES ({}, '')", LARGE_ROWS - 1)).await;
-    source.put("keyless", rows(0..LARGE_ROWS)).await.unwrap();
+    let lock = lock(&server, format!("BEGIN; INSERT INTO {table} VALUES ({}, '')", HUGE_ROWS - 1)).await;
+    source.put("keyless", rows(0..HUGE_ROWS)).await.unwrap();
     wait_for_rows(&server, &format!("SELECT id FROM {table} LIMIT 1"));
     drainer.kill9();
     lock.close().await.unwrap();
@@ -150,7 +152,7 @@ async fn a_large_transaction_is_completed_or_not_begun() {
     let last_file = binlog_formats::files::framing::list_files(&relay_dir).unwrap().pop().unwrap().path;
     let size = || fs::metadata(&last_file).map_or(u64::MAX, |metadata| metadata.len());
     let old_size = size();
-    source.put("keyless", rows(LARGE_ROWS..2 * LARGE_ROWS)).await.unwrap();
+    source.put("keyless", rows(HUGE_ROWS..HUGE_ROWS + LARGE_ROWS)).await.unwrap();
     assert!(wait_until(LIMIT, || size() > old_size), "{}", drainer.output());
     drainer.kill9();
     pumps.iter_mut().for_each(Process::kill9);

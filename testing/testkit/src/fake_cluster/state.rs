@@ -90,7 +90,7 @@ pub(super) struct Feed {
     pub(super) streams: BTreeMap<u64, (u64, UnboundedSender<Result<ChangeDataEvent, Status>>)>,
     pub(super) last_client: u64,
     pub(super) has_v2: bool,
-    pub(super) patience: std::time::Duration,
+    pub(super) patience: Duration,
 }
 
 impl Feed {
