@@ -11,10 +11,10 @@ use crate::change_feed::{LIMIT, capturing, contents, point};
 use crate::sqlite;
 use crate::support::{file_checkpoint, output_of};
 
-const FIRST: &str = "full_backup_point_recover_1";
-const SECOND: &str = "full_backup_point_recover_2";
+pub(crate) const FIRST: &str = "full_backup_point_recover_1";
+pub(crate) const SECOND: &str = "full_backup_point_recover_2";
 
-fn capturing_with(name: &str, flags: &[&str]) -> System {
+pub(crate) fn capturing_with(name: &str, flags: &[&str]) -> System {
     let mut system = capturing(name, 0);
     system.cluster.wait_for_nobody();
     system.pump_flags = flags.iter().map(|flag| (*flag).to_owned()).collect();
@@ -23,7 +23,7 @@ fn capturing_with(name: &str, flags: &[&str]) -> System {
 }
 
 /// The changes up to `stop`, or the error.
-fn look(from: &str, stop: Ts, flags: &[&str]) -> Result<String, String> {
+pub(crate) fn look(from: &str, stop: Ts, flags: &[&str]) -> Result<String, String> {
     if !flags.is_empty() {
         // Reparo checks names before it waits for the range. The pump may not have seen their CREATE yet.
         look(from, stop, &[])?;

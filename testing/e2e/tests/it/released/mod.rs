@@ -8,5 +8,6 @@ mod cluster;
 mod embedded_cluster;
 mod frozen;
 mod reparo;
+mod selected_tables;
 mod stores;
 mod surface;
