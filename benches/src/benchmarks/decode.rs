@@ -1,4 +1,4 @@
-//! Decodes the rows of TiDB's binlogs, as a drainer does before it applies them: in memory, on one thread.
+//! Decodes the rows of TiDB's binlogs, as a drainer does before it applies them: in memory.
 
 use std::hint::black_box;
 
@@ -10,6 +10,8 @@ use binlog_catalog::{
 use binlog_proto::PrewriteBody;
 use binlog_proto::store::{ObjectKind, SchemaObject};
 use binlog_types::{CommitTs, SchemaVersion, StartTs, TableId};
+use bytes::Bytes;
+use prost::Message as _;
 use rand::rngs::SmallRng;
 use rand::{RngCore as _, SeedableRng as _};
 
@@ -18,6 +20,8 @@ use crate::report::Report;
 use crate::session::Session;
 
 const VERSION: SchemaVersion = SchemaVersion(1);
+/// So many transactions have about 1 MB, like a message of a pump.
+const BATCH: u64 = 100;
 const TABLE: TableId = TableId(100);
 /// Inserts in a transaction, and as many updates and deletes.
 const ROWS: usize = 10;
@@ -85,11 +89,22 @@ fn transaction(table: &Table, rng: &mut SmallRng, first: i64) -> anyhow::Result<
 }
 
 pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
+    decode(session, false)
+}
+
+pub(super) fn in_parallel(session: &mut Session) -> anyhow::Result<Report> {
+    decode(session, true)
+}
+
+fn decode(session: &Session, is_parallel: bool) -> anyhow::Result<Report> {
     let table = table();
     let mut rng = SmallRng::seed_from_u64(session.options.seed);
     let transactions: Vec<PrewriteBody> = (0..DISTINCT.min(session.options.num.max(1)))
         .map(|n| transaction(&table, &mut rng, n as i64 * 1000))
         .collect::<anyhow::Result<_>>()?;
+    let payloads = Vec::from_iter(transactions.iter().map(|body| Bytes::from(body.encode_to_vec())));
+    let transactions = payloads.iter().cloned().map(PrewriteBody::decode).collect::<Result<Vec<_>, _>>()?;
+    let mut batches = payloads.chunks(BATCH as usize).cycle();
     let object = SchemaObject {
         kind: ObjectKind::Table as i32,
         id: TABLE.0,
@@ -103,6 +118,9 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     let meter = Meter::start(None)?;
     let (mut rows, mut bytes) = (0u64, 0u64);
     for number in 0..session.options.num {
+        if is_parallel && (number % DISTINCT).is_multiple_of(BATCH) {
+            interpreter.decode_ahead(batches.next().unwrap_or_default());
+        }
         let body = transactions.get((number % DISTINCT) as usize).context("no transaction")?;
         let ts = number * 2 + 2;
         let step = interpreter.interpret(StartTs::new(ts), CommitTs::new(ts + 1), body)?;
@@ -115,5 +133,6 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     }
     let usage = meter.usage()?;
     ensure!(rows > 0, "no rows: --num must be at least 1");
-    Ok(Report::new("decode", rows, bytes, &usage).with_note("an operation is a row of 10 columns"))
+    let name = if is_parallel { "decode-parallel" } else { "decode" };
+    Ok(Report::new(name, rows, bytes, &usage).with_note("an operation is a row of 10 columns"))
 }

@@ -85,6 +85,8 @@ const BENCHMARKS: &[Benchmark] = &[
         about: "a pump captures one transaction with ten times --num rows of --value-size bytes; shows its memory" },
     Benchmark { name: "decode", run: decode::run, baseline: None,
         about: "decode the rows of --num transactions of 30 rows, on one thread, in memory" },
+    Benchmark { name: "decode-parallel", run: decode::in_parallel, baseline: Some("decode"),
+        about: "like decode, on several cores, as a reader does when it is behind" },
     Benchmark { name: "drain-mysql", run: drain::mysql, baseline: None,
         about: "a drainer replicates --num rows, or --fixture, into a private MariaDB; then a raw loader inserts the same rows" },
     Benchmark { name: "drain-sqlite", run: drain::sqlite, baseline: None,

@@ -5,11 +5,13 @@
 //!
 //! The interpreter does no I/O. If it lacks a schema object, it says so, and the caller fetches the object.
 
+mod ahead;
 mod ddl;
 mod early_ddl;
 mod early_index_drop;
 mod large;
 mod lost_rows;
+mod mutation;
 mod notices;
 mod omitted;
 mod partial_history;
@@ -25,14 +27,13 @@ mod table_selection;
 use std::collections::HashSet;
 
 use binlog_proto::PrewriteBody;
-use binlog_proto::binlog::PrewriteValue;
 use binlog_proto::store::SchemaObject;
 use binlog_types::{CommitTs, Doubt, DoubtCause, JobId, SchemaVersion, StartTs, TableId};
-use prost::Message as _;
 
 use crate::ddl_text::is_setval;
 use crate::meta::{Job, Notice, job_type};
 use crate::{Chunk, Ddl, Error, Event, SchemaHistory, TableRef, Transaction};
+use ahead::DecodedAhead;
 use partition_writes::PartitionWrites;
 use plans::Plans;
 use state::{RemovedTable, State};
@@ -125,6 +126,7 @@ pub struct Interpreter {
     /// The schema at the stream's position. `None` until a record needs it.
     state: Option<State>,
     plans: Plans,
+    ahead: DecodedAhead,
     /// Whether a DDL from the stream has been applied to `state`. If so, `state` cannot be rebuilt from the history.
     ddl_applied: bool,
     /// The applied jobs that a replica of another version may deliver again.
@@ -162,6 +164,7 @@ impl Interpreter {
             partition_writes: PartitionWrites::default(),
             remarks: Remarks::default(),
             omitted: Omitted::default(),
+            ahead: DecodedAhead::default(),
         }
     }
 
@@ -231,9 +234,8 @@ impl Interpreter {
             return Ok(Interpreted::NeedVersion(schema_version));
         }
         self.prepare_state(schema_version);
-        let value =
-            body.prewrite_value.clone().map(PrewriteValue::decode).transpose().map_err(undecodable)?;
-        let value = value.unwrap_or_default();
+        let value = body.prewrite_value.as_ref().map(|value| self.ahead.take(value));
+        let (value, decoded) = value.transpose().map_err(undecodable)?.unwrap_or_default();
         if value.mutations.is_empty()
             && let Some(notice) = Notice::of(body)
         {
@@ -244,7 +246,7 @@ impl Interpreter {
         if let Some(ddl) = self.ddl_before_rows(start_ts, commit_ts, schema_version, tables)? {
             return Ok(Interpreted::EarlyIndexDrop(ddl));
         }
-        let mut changes = self.row_changes(commit_ts, &value)?;
+        let mut changes = self.row_changes(commit_ts, &value, decoded)?;
         self.drop_changes_of_lost_rows(commit_ts, &mut changes);
         Ok(Interpreted::Event(Event::Transaction(Transaction {
             start_ts,

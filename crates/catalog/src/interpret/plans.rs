@@ -23,6 +23,10 @@ impl Plans {
         self.by_table.retain(|id, _| keep(*id));
     }
 
+    pub(super) fn newest(&self, id: TableId) -> Option<&Arc<Plan>> {
+        self.by_table.get(&id)?.last()
+    }
+
     pub(super) fn get(
         &mut self,
         id: TableId,

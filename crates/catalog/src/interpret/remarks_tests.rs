@@ -2,6 +2,8 @@
 
 use serde_json::json;
 
+use prost::Message as _;
+
 use super::tests::{database, ddl, interpret, job_with_json, spec, table};
 use super::*;
 use crate::Table;

@@ -2,33 +2,46 @@
 
 use std::sync::Arc;
 
-use binlog_proto::binlog::{MutationType, PrewriteValue, TableMutation};
+use binlog_proto::binlog::PrewriteValue;
 use binlog_types::{CommitTs, DoubtCause, SchemaVersion, TableId};
+use bytes::Bytes;
 
 use super::Interpreter;
+use super::ahead::DecodedAhead;
+use super::mutation::{DecodedRows, decode_rows};
 use super::remarks::doubt_about;
 use super::state::RemovedTable;
 use crate::meta::MAX_GLOBAL_ID;
 use crate::row::Plan;
-use crate::{ChangeKind, Error, RowChange, TableRef};
+use crate::{Error, RowChange, TableRef};
 
 impl Interpreter {
+    /// Decodes the rows of the next records on several cores. This makes [`Interpreter::interpret`] faster for them, and
+    /// never changes its results. The rows stay in memory until then, or until the next call.
+    pub fn decode_ahead<'a>(&mut self, payloads: impl IntoIterator<Item = &'a Bytes>) {
+        self.ahead = DecodedAhead::if_worthwhile(&self.plans, payloads.into_iter()).unwrap_or_default();
+    }
+
     pub(super) fn row_changes(
         &mut self,
         commit_ts: CommitTs,
         value: &PrewriteValue,
+        mut decoded: Vec<Option<DecodedRows>>,
     ) -> Result<Vec<RowChange>, Error> {
         let version = SchemaVersion(value.schema_version);
         let mut changes = Vec::with_capacity(value.mutations.iter().map(|m| m.sequence.len()).sum());
-        for mutation in &value.mutations {
+        for (at, mutation) in value.mutations.iter().enumerate() {
             let id = TableId(mutation.table_id);
             let rows = mutation.sequence.len() as u64;
             let Some((table, plan)) = self.plan(commit_ts, id, version, rows)? else { continue };
             let add = |kind| {
                 changes.extend(plan.remains_of(kind).map(|kind| RowChange { table: table.clone(), kind }))
             };
-            decode_rows(&plan, mutation, add)
-                .map_err(|(what, source)| record_error(commit_ts, id, &table, what, source))?;
+            match decoded.get_mut(at).and_then(Option::take).filter(|rows| Arc::ptr_eq(&rows.plan, &plan)) {
+                Some(rows) => rows.changes.into_iter().for_each(add),
+                None => decode_rows(&plan, mutation, add)
+                    .map_err(|(what, source)| record_error(commit_ts, id, &table, what, source))?,
+            }
         }
         Ok(changes)
     }
@@ -94,46 +107,4 @@ impl Interpreter {
 fn record_error(commit_ts: CommitTs, id: TableId, table: &TableRef, what: String, source: Error) -> Error {
     let table = format!("{id} ({}.{})", table.schema, table.table.name);
     Error::Record { commit_ts, table, what, source: Box::new(source) }
-}
-
-/// Decodes the rows in the order in which they were written.
-fn decode_rows(
-    plan: &Plan,
-    mutation: &TableMutation,
-    mut each: impl FnMut(ChangeKind),
-) -> Result<(), (String, Error)> {
-    let mut inserted = mutation.inserted_rows.iter();
-    let mut updated = mutation.updated_rows.iter();
-    let mut deleted = mutation.deleted_rows.iter();
-    for (at, kind) in mutation.sequence.iter().enumerate() {
-        let wrap = |e: Error| (format!("change {at}"), e);
-        let missing =
-            |what: &str| wrap(Error::row(format!("the sequence lists more {what} rows than the record has")));
-        each(match MutationType::try_from(*kind) {
-            Ok(MutationType::Insert) => {
-                plan.insert(inserted.next().ok_or_else(|| missing("inserted"))?).map_err(wrap)?
-            }
-            Ok(MutationType::Update) => {
-                plan.update(updated.next().ok_or_else(|| missing("updated"))?).map_err(wrap)?
-            }
-            Ok(MutationType::DeleteRow) => {
-                plan.delete(deleted.next().ok_or_else(|| missing("deleted"))?).map_err(wrap)?
-            }
-            Ok(MutationType::DeleteId | MutationType::DeletePk) | Err(_) => {
-                return Err(wrap(Error::row(format!("unsupported kind of change: {kind}"))));
-            }
-        });
-    }
-    let left = inserted.len()
-        + updated.len()
-        + deleted.len()
-        + mutation.deleted_ids.len()
-        + mutation.deleted_pks.len();
-    if left > 0 {
-        return Err((
-            format!("{} changes", mutation.sequence.len()),
-            Error::row(format!("{left} rows are missing in the sequence")),
-        ));
-    }
-    Ok(())
 }

@@ -143,7 +143,9 @@ impl EventStream {
                 return Ok(self.decoded_batch.take().unwrap_or_default());
             }
             if self.decoding.is_none() {
-                self.decoding = Some(BatchInProgress::new(self.stream.next().await?));
+                let batch = self.stream.next().await?;
+                self.interpreter.decode_ahead(batch.records.iter().map(|record| &record.payload));
+                self.decoding = Some(BatchInProgress::new(batch));
             }
             match self.decode_records()? {
                 NextAction::FetchSchema(schema_wait) => self.fetch_schema(schema_wait).await?,

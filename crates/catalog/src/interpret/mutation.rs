@@ -1,0 +1,57 @@
+//! Decodes the rows that a transaction has changed in one table.
+
+use std::sync::Arc;
+
+use binlog_proto::binlog::{MutationType, TableMutation};
+
+use crate::row::Plan;
+use crate::{ChangeKind, Error};
+
+/// The rows of a mutation, as one plan has decoded them.
+#[derive(Debug)]
+pub(super) struct DecodedRows {
+    pub(super) plan: Arc<Plan>,
+    pub(super) changes: Vec<ChangeKind>,
+}
+
+/// Decodes the rows in the order in which they were written.
+pub(super) fn decode_rows(
+    plan: &Plan,
+    mutation: &TableMutation,
+    mut each: impl FnMut(ChangeKind),
+) -> Result<(), (String, Error)> {
+    let mut inserted = mutation.inserted_rows.iter();
+    let mut updated = mutation.updated_rows.iter();
+    let mut deleted = mutation.deleted_rows.iter();
+    for (at, kind) in mutation.sequence.iter().enumerate() {
+        let wrap = |e: Error| (format!("change {at}"), e);
+        let missing =
+            |what: &str| wrap(Error::row(format!("the sequence lists more {what} rows than the record has")));
+        each(match MutationType::try_from(*kind) {
+            Ok(MutationType::Insert) => {
+                plan.insert(inserted.next().ok_or_else(|| missing("inserted"))?).map_err(wrap)?
+            }
+            Ok(MutationType::Update) => {
+                plan.update(updated.next().ok_or_else(|| missing("updated"))?).map_err(wrap)?
+            }
+            Ok(MutationType::DeleteRow) => {
+                plan.delete(deleted.next().ok_or_else(|| missing("deleted"))?).map_err(wrap)?
+            }
+            Ok(MutationType::DeleteId | MutationType::DeletePk) | Err(_) => {
+                return Err(wrap(Error::row(format!("unsupported kind of change: {kind}"))));
+            }
+        });
+    }
+    let left = inserted.len()
+        + updated.len()
+        + deleted.len()
+        + mutation.deleted_ids.len()
+        + mutation.deleted_pks.len();
+    if left > 0 {
+        return Err((
+            format!("{} changes", mutation.sequence.len()),
+            Error::row(format!("{left} rows are missing in the sequence")),
+        ));
+    }
+    Ok(())
+}
