@@ -101,8 +101,8 @@ fn read_part(input: &mut impl Read) -> io::Result<Option<Box<[u8]>>> {
     if len == MISSING {
         return Ok(None);
     }
-    // If another program has damaged the file, the length may be wrong. So do not allocate it in advance.
-    let mut part = Vec::new();
+    // If another program has damaged the file, the length may be wrong. So allocate only a little in advance.
+    let mut part = Vec::with_capacity(len.min(1 << 16) as usize);
     if input.take(u64::from(len)).read_to_end(&mut part)? < len as usize {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
