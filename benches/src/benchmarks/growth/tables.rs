@@ -81,13 +81,18 @@ fn with_binlogs(
     let end = [meters[0].usage()?, meters[1].usage()?];
 
     let table = format!("-table=db{}.table{tables}", tables / TABLES_PER_DATABASE);
-    let (from, begun) = (url.replace("http://", "-from=pd://"), Instant::now());
-    let look = Command::new(session.program("reparo")?).args(["look", &from, &table, "-key=7"]).output()?;
-    let look_seconds = begun.elapsed().as_secs_f64();
-    ensure!(
-        String::from_utf8_lossy(&look.stdout).contains("INSERT"),
-        "reparo has not found the row: {look:?}"
-    );
+    let (from, mut look_seconds) = (url.replace("http://", "-from=pd://"), [0.0; 5]);
+    for seconds in &mut look_seconds {
+        let begun = Instant::now();
+        let look =
+            Command::new(session.program("reparo")?).args(["look", &from, &table, "-key=7"]).output()?;
+        *seconds = begun.elapsed().as_secs_f64();
+        ensure!(
+            String::from_utf8_lossy(&look.stdout).contains("INSERT"),
+            "reparo has not found the row: {look:?}"
+        );
+    }
+    look_seconds.sort_by(f64::total_cmp);
     let ddl_millis = |at: usize| (end[at].cpu - start[at].cpu) * 1e3 / DDLS as f64;
     Ok(vec![
         ("first start s", start[0].elapsed.as_secs_f64()),
@@ -95,7 +100,8 @@ fn with_binlogs(
         ("drainer cpu ms a DDL", ddl_millis(1)),
         ("pump MB", meters[0].usage()?.peak as f64 / 1e6),
         ("drainer MB", end[1].peak as f64 / 1e6),
-        ("look s", look_seconds),
+        ("median look s", look_seconds[2]),
+        ("slowest look s", look_seconds[4]),
     ])
 }
 
