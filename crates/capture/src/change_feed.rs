@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use binlog_proto::errorpb;
-use binlog_types::{ClusterId, CommitTs};
+use binlog_types::{ClusterId, CommitTs, StartTs};
 
 use crate::assembly::Assembly;
 use crate::change::Change;
@@ -212,9 +212,9 @@ impl ChangeFeed {
 
     fn add_rows(&mut self, region: u64, rows: &[Row], now: Duration) -> Result<(), Error> {
         let Some(Subscribed { matching, .. }) = self.subscribed.get_mut(&region) else { return Ok(()) };
-        if matching.is_scanning() {
-            self.coverage.scan_advanced(region, now);
-        }
+        // The empty rows of TiKV have no start_ts.
+        let start_ts = rows.iter().map(|row| row.start_ts).find(|ts| *ts != 0).unwrap_or(u64::MAX);
+        self.coverage.changes_arrived(region, StartTs::new(start_ts), now);
         for row in rows {
             // The type 0 is known: TiKV sends empty rows with it.
             if LogType::try_from(row.r#type).is_err() || OpType::try_from(row.op_type).is_err() {

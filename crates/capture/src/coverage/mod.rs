@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::time::Duration;
 
 use binlog_proto::metapb::RegionEpoch;
-use binlog_types::{CommitTs, Ts};
+use binlog_types::{CommitTs, StartTs, Ts};
 
 use self::pause::pause;
 use self::pieces::{Pieces, Waiting};
@@ -210,9 +210,14 @@ impl Coverage {
         self.subscriptions.insert(subscription.region.id, subscription);
     }
 
-    /// TiKV has sent older changes of the region.
-    pub(crate) fn scan_advanced(&mut self, region: u64, now: Duration) {
-        if let Some(subscription) = self.subscriptions.get_mut(&region) {
+    /// TiKV has sent changes of the region, some of them by the transaction `start_ts`.
+    ///
+    /// Outside a scan, only an old transaction counts as progress: the resolved timestamp follows its last row.
+    /// New transactions also arrive from a region whose resolved timestamp is stuck.
+    pub(crate) fn changes_arrived(&mut self, region: u64, start_ts: StartTs, now: Duration) {
+        let Some(subscription) = self.subscriptions.get_mut(&region) else { return };
+        let ahead = start_ts.ts().physical().saturating_sub(subscription.resolved.ts().physical());
+        if subscription.state == State::Scanning || Duration::from_millis(ahead) < SILENCE {
             subscription.alive_at = now;
         }
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use binlog_proto::metapb::RegionEpoch;
-use binlog_types::CommitTs;
+use binlog_types::{CommitTs, StartTs, Ts};
 use bytes::Bytes;
 
 use super::{Action, Coverage, End, MAX_SCANS, Region, Request};
@@ -147,6 +147,21 @@ fn a_silent_region_is_searched_for_locks_and_then_subscribed_again() {
     let again = actions(&mut coverage, seconds(90));
     assert_eq!(again, [Action::Unsubscribe { store: 1, region: 1, request_id: 1 }]);
     assert_eq!(actions(&mut coverage, seconds(91)), [Action::FindRegions(range("b", "y"))]);
+}
+
+#[test]
+fn a_large_transaction_keeps_its_subscription_but_new_ones_do_not() {
+    let ends_at = |start_second: fn(u64) -> u64| {
+        let mut coverage = subscribed(vec![range("b", "y")], vec![region(1, "", "z")]);
+        (1..1000).find(|now| {
+            let start_ts = StartTs::from(Ts::compose(start_second(*now) * 1000, 0));
+            coverage.changes_arrived(1, start_ts, seconds(*now));
+            actions(&mut coverage, seconds(*now));
+            coverage.subscriptions.is_empty()
+        })
+    };
+    assert_eq!(ends_at(|_| 1), None);
+    assert_eq!(ends_at(|now| now), Some(119));
 }
 
 /// If messages take longer than the limit, a new subscription must not end before the first one arrives.
