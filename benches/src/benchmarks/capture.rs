@@ -81,16 +81,19 @@ fn start_pump(session: &Session, feed: &Feed) -> anyhow::Result<Pump> {
 
 /// Sends the messages, and waits until the pump's watermark has passed them.
 fn play(feed: &Feed, pump: &Target, messages: Vec<Message>) -> anyhow::Result<Usage> {
-    rpc::runtime()?.block_on(async {
-        let mut client = StoreClient::new(rpc::connect(&pump.addr).await?);
-        let meter = Meter::start(pump.pid)?;
-        feed.send(messages);
-        let hello = HelloRequest { cluster_id: pump.cluster_id };
-        while client.hello(hello).await?.into_inner().watermark < feed.last_ts().raw() {
-            tokio::time::sleep(POLL).await;
-        }
-        meter.usage()
-    })
+    let (runtime, meter) = (rpc::runtime()?, Meter::start(pump.pid)?);
+    feed.send(messages);
+    runtime.block_on(wait_for_watermark(pump, feed.last_ts()))?;
+    meter.usage()
+}
+
+pub(super) async fn wait_for_watermark(pump: &Target, ts: Ts) -> anyhow::Result<()> {
+    let mut client = StoreClient::new(rpc::connect(&pump.addr).await?);
+    let hello = HelloRequest { cluster_id: pump.cluster_id };
+    while client.hello(hello).await?.into_inner().watermark < ts.raw() {
+        tokio::time::sleep(POLL).await;
+    }
+    Ok(())
 }
 
 /// The baseline: how long a client takes that decodes the messages and drops them.

@@ -1,6 +1,7 @@
 //! All benchmarks, and the table of their names.
 
 mod capture;
+mod capture_cost;
 mod decode;
 mod drain;
 mod fillbatch;
@@ -83,6 +84,8 @@ const BENCHMARKS: &[Benchmark] = &[
         about: "a pump captures --num transactions of 10 updates from a local change feed; so does a client that only receives them" },
     Benchmark { name: "capture-large", run: capture::large, baseline: None,
         about: "a pump captures one transaction with ten times --num rows of --value-size bytes; shows its memory" },
+    Benchmark { name: "capture-cost", run: capture_cost::run, baseline: None,
+        about: "the CPU that the real TiKV in $BINLOG_CLUSTER needs for --num transactions of 10 updates, with and without a capture" },
     Benchmark { name: "decode", run: decode::run, baseline: None,
         about: "decode the rows of --num transactions of 30 rows, on one thread, in memory" },
     Benchmark { name: "decode-parallel", run: decode::in_parallel, baseline: Some("decode"),

@@ -76,7 +76,7 @@ fn grpc_benchmarks_measure_a_pump_and_a_bare_server() {
 fn the_benchmarks_of_growth_measure_two_sizes() {
     let dir = tempfile::tempdir().unwrap();
     let reports = run(dir.path(), &["--benchmarks=keyless,tables,regions", "--num=200", "--duration=1"]);
-    for (report, name) in reports.iter().zip(["MariaDB s", "look s", "pump MB"]) {
+    for (report, name) in reports.iter().zip(["MariaDB s", "median look s", "pump MB"]) {
         assert!(
             figure(report, name) > 0.0 && figure(report, &format!("{name} at a tenth")) > 0.0,
             "{report}"

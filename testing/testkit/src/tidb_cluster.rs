@@ -207,6 +207,11 @@ impl TidbCluster {
         self.processes[part as usize] = None;
     }
 
+    /// The process id of a server, unless it is down.
+    pub fn pid(&self, part: TidbPart) -> Option<u32> {
+        self.processes[part as usize].as_ref().map(Process::pid)
+    }
+
     /// `HOST:PORT` of PD.
     pub fn pd_address(&self) -> String {
         format!("127.0.0.1:{}", self.pd_port)
