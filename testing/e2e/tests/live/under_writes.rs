@@ -9,9 +9,10 @@ use rand::Rng as _;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use sqlx::AssertSqlSafe;
 
+use crate::node::Node;
 use crate::replicate::restore;
 use crate::scenario::connect;
-use crate::site::{Site, Target};
+use crate::site::{Site, Target, expect_contents, reparo};
 
 const WRITERS: usize = 3;
 
@@ -68,6 +69,30 @@ pub(crate) fn ddl(site: &mut Site) -> anyhow::Result<()> {
     expect_equal_after(site, &Target::ALL, &DDLS)
 }
 
+/// A pump that captures one database follows its tables to their new keys, also those that came while it was down.
+pub(crate) fn selected_tables(site: &mut Site) -> anyhow::Result<()> {
+    // The pumps of the first cluster capture everything, and would refuse this one.
+    let cluster = &site.second_cluster;
+    let (source, copy) = (cluster.client(), site.client(Target::Mysql));
+    let mut pump = Node::start("pump", &cluster.pd_url(), "capture = true\ndb = ['busy']")?;
+    let start = cluster.now()?;
+    source.sql("CREATE DATABASE other; CREATE TABLE other.t (id INT); INSERT INTO other.t VALUES (1)")?;
+    run_under_writes(source, &[&DDLS[..], &[(PARTITIONED, SPLIT)]].concat())?;
+    pump.process.kill9();
+    source.sql(
+        "USE busy; TRUNCATE t0; INSERT INTO t0 (id) VALUES (1); CREATE TABLE late (id INT PRIMARY KEY);
+         SPLIT TABLE late BY (2), (3); INSERT INTO late VALUES (1), (2), (3); DROP DATABASE other",
+    )?;
+    pump.restart()?;
+    let from = format!("-from=pd://{}", cluster.pd_address());
+    let (after, stop) = (format!("-after-tso={start}"), format!("-stop={}", cluster.now()?));
+    reparo(&["restore", &from, &after, &stop, "-db=busy", "-into", &copy.url()])?;
+    expect_contents(&copy, &source.dump_all()?)?;
+    let error = reparo(&["look", &from, &after, &stop, "-db=other"]).err().context("look has no error")?;
+    ensure!(error.to_string().contains("has captured only busy.*"), "{error}");
+    Ok(())
+}
+
 /// A table with a key must end equal, and a keyless one in doubt.
 pub(crate) fn reorganize(site: &mut Site) -> anyhow::Result<()> {
     // After this DDL, TiDB 6.7 refuses any REPLACE of an existing row with the error 8141.
@@ -75,7 +100,7 @@ pub(crate) fn reorganize(site: &mut Site) -> anyhow::Result<()> {
     expect_equal_after(site, targets, &[(PARTITIONED, SPLIT)])?;
     site.clear()?;
     let start = site.source.now()?;
-    run_under_writes(site, &[(KEYLESS, SPLIT)])?;
+    run_under_writes(site.source.client(), &[(KEYLESS, SPLIT)])?;
     let range = [format!("-after-tso={start}"), format!("-stop={}", site.source.now()?)];
     let error = site.reparo("restore", &range).err().context("the restore has no doubt")?;
     ensure!(error.to_string().contains("IN DOUBT: busy.t0"), "{error}");
@@ -101,15 +126,14 @@ pub(crate) fn mixed_alters(site: &mut Site) -> anyhow::Result<()> {
 fn expect_equal_after(site: &mut Site, targets: &[Target], ddls: &[(&str, &str)]) -> anyhow::Result<()> {
     let start = site.source.now()?;
     site.start_drainers(targets, start)?;
-    run_under_writes(site, ddls)?;
+    run_under_writes(site.source.client(), ddls)?;
     site.expect_replicas()?;
     site.drainers.clear();
     restore(site, Target::Mysql, start, site.source.now()?).context("the restore")
 }
 
 /// Runs each DDL on a new table with its definition.
-fn run_under_writes(site: &Site, ddls: &[(&str, &str)]) -> anyhow::Result<()> {
-    let source = site.source.client();
+fn run_under_writes(source: SqlClient, ddls: &[(&str, &str)]) -> anyhow::Result<()> {
     source.sql("CREATE DATABASE busy")?;
     for (number, (definition, alter)) in ddls.iter().enumerate() {
         let table = format!("busy.t{number}");

@@ -75,13 +75,17 @@ pub(crate) fn under_writes(site: &mut Site) -> anyhow::Result<()> {
         anyhow::Ok(sold)
     };
     let wrong_prices = || client.sql("SELECT COUNT(*) FROM shop.products WHERE price <> id");
+    // TiDB starts a statement again whenever one of its rows has changed, 256 times at most. So lock them singly.
+    let locks: String =
+        (1..=250).map(|id| format!("UPDATE shop.products SET price = 0 WHERE id = {id};")).collect();
+    let lose_prices = || mistake(site, &format!("{locks} UPDATE shop.products SET price = 0"));
     let undo_in = |way: Way| {
-        let prices = mistake(site, "UPDATE shop.products SET price = 0")?;
+        let prices = lose_prices()?;
         let outcome = undo(site, client, way, &prices, &["-by-column"])?;
         ensure!(outcome.starts_with("500 rows") && wrong_prices()? == "0\n", "{way:?}: {outcome}");
 
         // An undo of whole rows leaves those that were sold. The same undo by column then does the rest.
-        let prices = mistake(site, "UPDATE shop.products SET price = 0")?;
+        let prices = lose_prices()?;
         undo(site, client, way, &prices, &["-leave-conflicts"])?;
         let left: u32 = wrong_prices()?.trim().parse()?;
         ensure!((1..=250).contains(&left), "{way:?} has left {left} rows");
