@@ -2,8 +2,10 @@
 
 use crate::{Flag, Group, Program};
 
+const FOR_ALL: &str = "For all commands";
+
 /// Lists all settings of a program. Pass several `commands` if they accept different settings. If a setting does not
-/// apply to all commands, its row says which ones accept it.
+/// apply to all commands, its row or its group says which ones accept it.
 pub fn markdown_reference(commands: &[(&str, &Program)]) -> String {
     let mut groups: Vec<(&Program, &Group)> = Vec::new();
     for (_, program) in commands {
@@ -19,18 +21,27 @@ pub fn markdown_reference(commands: &[(&str, &Program)]) -> String {
         if !group.note.is_empty() && !group.names_only {
             out.push_str(&format!("{}\n\n", escaped(group.note)));
         }
+        let flags = Vec::from_iter(program.flags_in(group).map(|flag| (flag, scope(flag, commands))));
+        let share = |scope: &&String| flags.iter().filter(|(_, other)| other == *scope).count();
+        let usual = flags.iter().map(|(_, scope)| scope).max_by_key(share).cloned().unwrap_or_default();
+        if usual != FOR_ALL {
+            let exception = if share(&&usual) < flags.len() { ", unless a row says otherwise" } else { "" };
+            out.push_str(&format!("{usual}{exception}.\n\n"));
+        }
         out.push_str("| flag | key in the file | value | default | |\n|---|---|---|---|---|\n");
-        for flag in program.flags_in(group) {
-            out.push_str(&table_row(flag, commands));
+        for (flag, scope) in &flags {
+            out.push_str(&table_row(
+                flag,
+                &if *scope == usual { String::new() } else { format!(" {scope}.") },
+            ));
         }
         out.push('\n');
     }
     out.trim_end().to_owned()
 }
 
-fn table_row(flag: &Flag, commands: &[(&str, &Program)]) -> String {
-    let code = |text: &str| if text.is_empty() { String::new() } else { format!("`{}`", escaped(text)) };
-    let name = if flag.name.is_empty() { String::new() } else { format!("`-{}`", flag.name) };
+/// Says which commands accept a flag.
+fn scope(flag: &Flag, commands: &[(&str, &Program)]) -> String {
     let accepts = |program: &Program| {
         program.refusal_reason(flag).is_none()
             && program
@@ -41,14 +52,19 @@ fn table_row(flag: &Flag, commands: &[(&str, &Program)]) -> String {
         commands.iter().partition(|(_, program)| accepts(program));
     let names =
         |commands: &[(&str, &Program)]| commands.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
-    let mut help = escaped(flag.help);
     match refused_by.len() {
-        0 => {}
-        1 if accepted_by.len() > 1 => help.push_str(&format!(" Not for {}.", names(&refused_by))),
-        _ => help.push_str(&format!(" Only for {}.", names(&accepted_by))),
+        0 => FOR_ALL.to_owned(),
+        refusals if refusals < accepted_by.len() => format!("For all but {}", names(&refused_by)),
+        _ => format!("Only for {}", names(&accepted_by)),
     }
+}
+
+fn table_row(flag: &Flag, scope: &str) -> String {
+    let code = |text: &str| if text.is_empty() { String::new() } else { format!("`{}`", escaped(text)) };
+    let name = if flag.name.is_empty() { String::new() } else { format!("`-{}`", flag.name) };
+    let help = escaped(flag.help);
     let (key, value, default) = (code(flag.key), escaped(flag.value_name), code(flag.default));
-    format!("| {name} | {key} | {value} | {default} | {help} |\n")
+    format!("| {name} | {key} | {value} | {default} | {help}{scope} |\n")
 }
 
 /// Escapes a text for a cell of a table.

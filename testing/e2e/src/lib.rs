@@ -3,11 +3,13 @@
 //!
 //! This crate is internal: its items may change in any release.
 
+mod manual;
 mod programs;
 mod pull;
 mod source;
 mod system;
 
+pub use manual::{Manual, installed_programs};
 pub use programs::program;
 pub use pull::pull_all;
 pub use source::{Committed, Source, Tidb};

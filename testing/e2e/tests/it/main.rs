@@ -21,6 +21,7 @@ mod equivalent_flags;
 mod file_output;
 mod files_into_sqlite;
 mod full_backup;
+mod guides;
 mod imports;
 mod large_transactions;
 mod live_database;

@@ -4,8 +4,6 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use binlog_e2e::program;
-
 #[test]
 fn the_commands_of_the_tour_work() {
     let tour = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/tour.md");
@@ -14,8 +12,8 @@ fn the_commands_of_the_tour_work() {
         text.split("```sh\n").skip(1).map(|rest| rest.split("```").next().unwrap_or_default()).collect();
     assert!(!blocks.is_empty(), "docs/tour.md has no sh block");
     let folder = tempfile::tempdir().unwrap();
-    let programs = program("tools").parent().unwrap().display().to_string();
-    let path = format!("{programs}:{}", std::env::var("PATH").unwrap_or_default());
+    let programs = binlog_e2e::installed_programs().unwrap();
+    let path = format!("{}:{}", programs.path().display(), std::env::var("PATH").unwrap_or_default());
     for block in blocks {
         let output = Command::new("bash")
             .args(["-euo", "pipefail", "-c", block])

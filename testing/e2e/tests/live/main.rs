@@ -8,6 +8,7 @@
 mod backups;
 mod bank;
 mod doubts;
+mod guides;
 mod mysql_binlog;
 mod node;
 mod record;
@@ -53,6 +54,12 @@ fn main() -> anyhow::Result<ExitCode> {
                 trials.push(live.trial(mode, &name, needs, move |site| upkeep::scenario(site, &own)));
             }
         }
+        trials.push(match mode {
+            Mode::Binlogs => live.trial(mode, "commands_of_the_guides", Needs::default(), guides::follow),
+            Mode::Capture => {
+                live.trial(mode, "selected_tables", Needs::default(), under_writes::selected_tables)
+            }
+        });
         let tool = |name| Needs { program: Some(name), ..Needs::default() };
         trials.extend([
             live.trial(mode, "a_table_is_copied_as_it_was", Needs::default(), backups::table_as_it_was),

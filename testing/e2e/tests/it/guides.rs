@@ -1,0 +1,69 @@
+//! Checks the commands of the manual as far as that is possible without a TiDB. `tests/live/guides.rs` runs the others.
+
+use std::process::Command;
+
+use binlog_e2e::{Manual, installed_programs};
+
+use crate::change_feed::{LIMIT, capturing, point};
+use crate::change_feed_tables::{FIRST, look};
+
+/// The command without pipes, comments and omissions.
+fn call(line: &str) -> String {
+    let is_outside_quotes = |at: &usize| line[..*at].matches('"').count().is_multiple_of(2);
+    let end = line.match_indices(['|', '>', '#']).map(|(at, _)| at).find(is_outside_quotes);
+    line[..end.unwrap_or(line.len())].replace(" …", "")
+}
+
+#[test]
+fn each_command_of_the_manual_is_understood() {
+    let (manual, programs) = (Manual::read().unwrap(), installed_programs().unwrap());
+    // `-help` ends a program after it has read its flags.
+    let run = |command: &str| {
+        let mut shell = Command::new("/bin/sh");
+        shell
+            .args(["-c", &format!("{} -help", call(command))])
+            .env("PATH", programs.path())
+            .current_dir(&programs)
+            .output()
+            .unwrap()
+    };
+    for wrong in ["reparo undo -no-such-flag", "binlogctl no-such-command", "tools stat"] {
+        assert!(!run(wrong).status.success(), "{wrong}");
+    }
+    assert!(manual.commands.len() > 80, "{manual:?}");
+    for (page, command) in &manual.commands {
+        let output = run(command);
+        assert!(output.status.success(), "{page}: {command}: {}", String::from_utf8_lossy(&output.stderr));
+    }
+}
+
+#[test]
+fn the_commands_that_read_from_tikv_find_the_deleted_row() -> anyhow::Result<()> {
+    let (mut manual, end) = (Manual::read()?, point("seed", "before_drop"));
+    manual.replace("shop.orders", format!("{FIRST}.jan_test_1"));
+    manual.replace("-db shop", format!("-db {FIRST}"));
+    for has_selection in [false, true] {
+        let system = capturing("seed", 0);
+        let pd = system.cluster.url().replace("http://", "");
+        system.cluster.wait_for_nobody();
+        manual.replace("10.0.0.1:2379", &pd);
+        let mut pump = manual.start("capture", "pump -capture", "pump is online")?;
+        system.cluster.play_until(end);
+        if has_selection {
+            let activity = manual.run("README", "reparo activity", " -txn ")?;
+            let txn =
+                activity.split(" -txn ").nth(1).and_then(|rest| rest.split_whitespace().next()).unwrap();
+            manual.replace("COMMIT_TS", txn);
+            manual.replace("2026-11-22 12:29 Europe/Berlin", txn);
+            for page in ["README", "capture"] {
+                manual.run(page, "reparo undo", "")?;
+                assert!(std::fs::read_to_string(manual.path("undo.sql"))?.contains("INSERT INTO"));
+            }
+        }
+        assert!(look(&format!("pd://{pd}"), end, &["-db", FIRST]).unwrap().contains("\"delete\""));
+        assert!(pump.stop(LIMIT)?.success());
+        std::fs::remove_dir_all(manual.path("data"))?;
+    }
+    assert!(manual.commands.iter().all(|(page, _)| page != "README" && page != "capture"), "{manual:?}");
+    Ok(())
+}
