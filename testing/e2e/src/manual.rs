@@ -54,6 +54,7 @@ impl Manual {
 
     /// Types `new` in place of `old` from now on. Later replacements are made first.
     pub fn replace(&mut self, old: &str, new: impl ToString) {
+        self.replacements.retain(|(earlier, _)| earlier != old);
         self.replacements.insert(0, (old.to_owned(), new.to_string()));
     }
 
