@@ -9,7 +9,7 @@ use binlog_testkit::{TidbCluster, TidbPart, TidbPrograms};
 use super::capture::wait_for_watermark;
 use crate::child::Pump;
 use crate::process::Meter;
-use crate::report::Report;
+use crate::report::{Report, print_error};
 use crate::rpc;
 use crate::session::Session;
 
@@ -35,7 +35,7 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     let setups: [Option<&[&str]>; ROUNDS] = [None, Some(&[]), Some(&["-table=sb.t"])];
     let (meter, mut cpu) = (Meter::start(cluster.pid(TidbPart::Tikv))?, [0.0; ROUNDS]);
     for round in 0..ROUNDS {
-        eprintln!("round {} of {ROUNDS}", round + 1);
+        print_error(&format!("round {} of {ROUNDS}", round + 1));
         for index in (round..round + ROUNDS).map(|turn| turn % ROUNDS) {
             let pump = setups[index].map(|flags| start_pump(session, &cluster, flags)).transpose()?;
             cpu[index] += cpu_of_updates(&cluster, session.options.num)?;
