@@ -1,5 +1,7 @@
 //! The database that the drainer, reparo and the raw loader write to.
 
+use std::fs::File;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use binlog_testkit::{KafkaBroker, Mariadb, SqlServer};
@@ -55,13 +57,35 @@ impl Destination {
 
     /// Syncs the binlog files. The drainer does so only for its next checkpoint, and the wait for that is not work.
     pub(super) fn sync_files(&self) -> anyhow::Result<()> {
-        let Destination::BinlogFiles(dir) = self else { return Ok(()) };
-        std::fs::read_dir(dir)?.try_for_each(|entry| Ok(std::fs::File::open(entry?.path())?.sync_data()?))
+        self.files()?.iter().try_for_each(|file| Ok(file.sync_data()?))
     }
 
     /// The total size of the binlog files; 0 for a database.
     pub(super) fn file_bytes(&self) -> anyhow::Result<u64> {
-        let Destination::BinlogFiles(dir) = self else { return Ok(0) };
-        std::fs::read_dir(dir)?.map(|entry| Ok(entry?.metadata()?.len())).sum()
+        self.files()?.iter().map(|file| Ok(file.metadata()?.len())).sum()
+    }
+
+    /// Opens the files of the directory. The drainer may rename a temporary file after it was listed.
+    fn files(&self) -> io::Result<Vec<File>> {
+        let Destination::BinlogFiles(dir) = self else { return Ok(Vec::new()) };
+        std::fs::read_dir(dir)?
+            .map(|entry| File::open(entry?.path()))
+            .filter(|file| !matches!(file, Err(error) if error.kind() == io::ErrorKind::NotFound))
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_that_is_listed_but_gone_is_left_out() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("binlog"), "rows").unwrap();
+        std::os::unix::fs::symlink("renamed", dir.path().join("state.tmp")).unwrap();
+        let destination = Destination::BinlogFiles(dir.path().to_owned());
+        destination.sync_files().unwrap();
+        assert_eq!(destination.file_bytes().unwrap(), 4);
     }
 }
