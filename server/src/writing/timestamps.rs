@@ -16,7 +16,8 @@ use crate::retention::run_time::SKIPPED_TIME_META;
 /// readers of several pumps wait for the slowest pump.
 const EMBEDDED_INTERVAL: Duration = Duration::from_millis(100);
 /// The shortest time between two timestamps. One timestamp covers all commits before it, so a busy pump needs few.
-const MIN_OFFER_INTERVAL: Duration = Duration::from_millis(2);
+/// Each costs a call to PD and wakes three threads. Readers of a busy pump see a commit this much later at most.
+const MIN_OFFER_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Offers the store a fresh timestamp at startup, whenever a commit is newer than the last timestamp, and at least once
 /// per interval. This keeps the watermark advancing, so that an idle pump does not stall readers.

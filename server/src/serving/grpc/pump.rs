@@ -45,6 +45,7 @@ impl PumpService {
         PumpService { context, writer, resolver }
     }
 
+    /// The rare branches are boxed. Otherwise each write would allocate and copy their large futures.
     async fn store_binlog(&self, payload: Bytes, permit: Option<RequestPermit>) -> Result<(), Status> {
         if self.context.settings.capture.is_some() {
             return Err(Status::unknown(
@@ -55,7 +56,7 @@ impl PumpService {
         match request {
             mapping::Request::Ping => {
                 self.check_accepts_prewrites()?;
-                self.check_disk().await
+                Box::pin(self.check_disk()).await
             }
             mapping::Request::Prewrite(prewrite) => {
                 self.check_accepts_prewrites()?;
@@ -67,7 +68,7 @@ impl PumpService {
             // The pump accepts outcomes in every state, so that transactions can end while it closes.
             mapping::Request::Outcome(OutcomeWrite { write: Write::Rollback(StartTs::ZERO), .. }) => Ok(()),
             mapping::Request::Outcome(OutcomeWrite { write: Write::Rollback(start_ts), .. }) => {
-                self.confirm_rollback(start_ts).await
+                Box::pin(self.confirm_rollback(start_ts)).await
             }
             mapping::Request::Outcome(OutcomeWrite { write, ddl_job }) => {
                 self.write(write, permit).await?;
