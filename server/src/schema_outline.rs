@@ -13,9 +13,9 @@ use prost::Message as _;
 const TABLE: u8 = ObjectKind::Table as u8;
 const JOB: u8 = ObjectKind::Job as u8;
 
-/// The stored schema objects without their JSON.
+/// The stored schema objects without their JSON, in order. A reader's start visits all of them, so they lie side by side.
 #[derive(Debug, Default)]
-pub(crate) struct SchemaOutline(Mutex<BTreeMap<SchemaId, Summary>>);
+pub(crate) struct SchemaOutline(Mutex<Vec<(SchemaId, Summary)>>);
 
 /// The default stands for an entry that cannot be decoded.
 #[derive(Debug, Default)]
@@ -43,14 +43,19 @@ pub(crate) struct Chosen {
     pub(crate) omitted_jobs: Vec<i64>,
 }
 
-type Entry<'a> = (&'a SchemaId, &'a Summary);
+type Entry<'a> = &'a (SchemaId, Summary);
 
 impl SchemaOutline {
     /// Reads the objects that are new, so that the next reader need not wait for that. It stops early if `is_stopped`.
     pub(crate) fn prepare(&self, store: &Store, is_stopped: impl Fn() -> bool) -> Result<(), Error> {
-        let last = self.0.lock().last_key_value().map_or(-1, |(id, _)| id.schema_version.0);
+        let last = self.0.lock().last().map_or(-1, |(id, _)| id.schema_version.0);
         for ids in store.schema_ids(SchemaVersion(last))?.chunks(1000).take_while(|_| !is_stopped()) {
-            add_missing(&mut self.0.lock(), store, ids)?;
+            let mut known = self.0.lock();
+            // A reader may have added some in the meantime.
+            let new = known.last().map_or(0, |(last, _)| ids.partition_point(|id| id <= last));
+            for id in &ids[new..] {
+                known.extend(read(store, *id)?);
+            }
         }
         Ok(())
     }
@@ -59,11 +64,13 @@ impl SchemaOutline {
         let mut known = self.0.lock();
         let ids = store.schema_ids(wanted.after)?;
         let Some(first) = ids.first() else { return Ok(Chosen::default()) };
-        if !known.range(first..).map(|(id, _)| id).eq(&ids) {
-            known.extract_if(first.., |id, _| ids.binary_search(id).is_err()).for_each(drop);
-            add_missing(&mut known, store, &ids)?;
+        let start = known.partition_point(|(id, _)| id < first);
+        let equal = known[start..].iter().zip(&ids).take_while(|((known, _), id)| known == *id).count();
+        let mut others = BTreeMap::from_iter(known.drain(start + equal..));
+        for id in &ids[equal..] {
+            known.extend(others.remove_entry(id).map_or_else(|| read(store, *id), |entry| Ok(Some(entry)))?);
         }
-        let (mut entries, mut chosen) = (Vec::from_iter(known.range(first..)), Chosen::default());
+        let (mut entries, mut chosen) = (Vec::from_iter(&known[start..]), Chosen::default());
         if let Some(tables) = wanted.tables.as_ref().filter(|_| wanted.after.0 < 0) {
             entries = without_other_tables(&entries, tables, &mut chosen);
         }
@@ -74,29 +81,20 @@ impl SchemaOutline {
     pub(crate) fn forget_deleted(&self, store: &Store) -> Result<(), Error> {
         let mut known = self.0.lock();
         let ids = store.schema_ids(SchemaVersion(-1))?;
-        known.retain(|id, _| ids.binary_search(id).is_ok());
+        known.retain(|(id, _)| ids.binary_search(id).is_ok());
         Ok(())
     }
 }
 
-fn add_missing(
-    known: &mut BTreeMap<SchemaId, Summary>,
-    store: &Store,
-    ids: &[SchemaId],
-) -> Result<(), Error> {
-    for id in ids {
-        if !known.contains_key(id)
-            && let Some(entry) = store.schema_entry(*id)?
-        {
-            let summary = SchemaObject::decode(entry.value).map(|object| {
-                let SchemaObject { dropped, parent_id, finished_ts, .. } = object;
-                let name = if id.kind == JOB { None } else { object_name(&object).map(Box::from) };
-                Summary { is_readable: true, dropped, parent_id, finished_ts, name }
-            });
-            known.insert(*id, summary.unwrap_or_default());
-        }
-    }
-    Ok(())
+/// `None` if GC has deleted the object.
+fn read(store: &Store, id: SchemaId) -> Result<Option<(SchemaId, Summary)>, Error> {
+    let Some(entry) = store.schema_entry(id)? else { return Ok(None) };
+    let summary = SchemaObject::decode(entry.value).map(|object| {
+        let SchemaObject { dropped, parent_id, finished_ts, .. } = object;
+        let name = if id.kind == JOB { None } else { object_name(&object).map(Box::from) };
+        Summary { is_readable: true, dropped, parent_id, finished_ts, name }
+    });
+    Ok(Some((id, summary.unwrap_or_default())))
 }
 
 /// Leaves out the tables that never had a selected name, unless a DDL has changed them together with an object that stays.
@@ -136,11 +134,11 @@ fn without_other_tables<'a>(
         let omits_job = version[0].0.schema_version.0 > 0
             && version[0].0.kind == TABLE
             && version.iter().all(|(id, _)| id.kind >= JOB || is_omitted(id));
-        for (id, object) in version {
+        for entry @ (id, _) in version {
             match id.kind {
                 JOB if omits_job => chosen.omitted_jobs.push(id.id),
                 _ if is_omitted(id) => chosen.omitted_tables.push(id.id),
-                _ => rest.push((*id, *object)),
+                _ => rest.push(*entry),
             }
         }
     }
@@ -159,14 +157,43 @@ fn without_superseded(entries: &[Entry<'_>], (version, ts): (SchemaVersion, Comm
         let is_superseded = id.kind == JOB || next_is_old.insert((id.kind, id.id), is_old) == Some(true);
         !(is_old && (is_superseded || summary.dropped))
     });
-    let mut ids: Vec<SchemaId> = needed.map(|(id, _)| **id).collect();
+    let mut ids: Vec<SchemaId> = needed.map(|(id, _)| *id).collect();
     ids.reverse();
     ids
 }
 
 #[cfg(test)]
 mod tests {
+    use binlog_storage::{Options, SchemaRelevance};
+    use binlog_types::{ClusterId, NodeId, SystemClock};
+
     use super::*;
+
+    #[test]
+    fn the_outline_follows_objects_that_arrive_late_or_are_deleted() {
+        let dir = tempfile::tempdir().unwrap();
+        let options = Options::new(ClusterId(1), NodeId::new("p").unwrap(), SystemClock::handle());
+        let (store, outline) = (Store::open(dir.path(), options).unwrap(), SchemaOutline::default());
+        let put = |id| {
+            let object =
+                SchemaObject { kind: TABLE.into(), id, schema_version: id, ..SchemaObject::default() };
+            store.put_schema(vec![binlog_capture::schema_entry(&object)], SchemaVersion(0)).unwrap();
+        };
+        let ids_after = |version| {
+            let wanted = Wanted { after: SchemaVersion(version), base: Default::default(), tables: None };
+            Vec::from_iter(outline.choose(&store, &wanted).unwrap().objects.iter().map(|id| id.id))
+        };
+        [1, 3, 5].into_iter().for_each(put);
+        assert_eq!(ids_after(1), [3, 5]);
+        [4, 6].into_iter().for_each(put);
+        outline.prepare(&store, || false).unwrap();
+        assert_eq!(ids_after(-1), [1, 3, 4, 5, 6]);
+        let relevance =
+            |id| if id % 3 == 0 { SchemaRelevance::NotNeeded } else { SchemaRelevance::MayBeNeeded };
+        store.gc_schema(|entry| relevance(entry.id), JOB).unwrap();
+        assert_eq!(ids_after(1), [4, 5]);
+        assert_eq!(ids_after(-1), [1, 4, 5]);
+    }
 
     #[test]
     fn a_reader_gets_the_tables_that_ever_had_its_name_and_those_tied_to_them() {
@@ -187,7 +214,7 @@ mod tests {
             (3, JOB, 103, ""),
             (4, JOB, 104, ""),
         ];
-        let known: BTreeMap<_, _> = history
+        let known: Vec<_> = history
             .into_iter()
             .map(|(version, kind, id, name)| {
                 let dropped = kind == TABLE && name.is_empty();
