@@ -42,70 +42,37 @@ pub fn decode_decimal(precision: u8, scale: u8, digits: &[u8]) -> Result<Box<str
         Some(first) if first & 0x80 == 0 => (true, 0xff),
         _ => (false, 0),
     };
-    // The text is built on the stack: sign, whole digits, point, fraction.
-    let mut text = [0u8; MAX_PRECISION as usize + 3];
-    let mut len = 0;
-    let mut put = |byte: u8| {
-        if let Some(free) = text.get_mut(len) {
-            *free = byte;
-            len += 1;
+    // The text is built on the stack: room for a sign and a zero, whole digits, point, fraction.
+    let mut text = [b'0'; MAX_PRECISION as usize + 3];
+    let (whole, scale) = (usize::from(precision - scale), usize::from(scale));
+    let point = 2 + whole;
+    let (mut bytes, mut flip, mut nonzero) = (digits.iter(), 0x80, false);
+    let mut fill = |group: &mut [u8]| {
+        let width = group.len();
+        let value = bytes
+            .by_ref()
+            .take(GROUP_BYTES[width])
+            .fold(0u32, |value, byte| value << 8 | u32::from(byte ^ mask ^ std::mem::take(&mut flip)));
+        nonzero |= value != 0;
+        let mut higher = value;
+        for digit in group.iter_mut().rev() {
+            (*digit, higher) = (b'0' + (higher % 10) as u8, higher / 10);
         }
+        if higher > 0 { Err((width, value)) } else { Ok(()) }
     };
-    if negative {
-        put(b'-');
-    }
-    let whole = usize::from(precision - scale);
-    let scale = usize::from(scale);
-    let mut rest = digits;
-    let mut flip = 0x80;
-    let mut significant = false;
-    let mut nonzero = false;
-    let groups = [
-        (whole % GROUP_DIGITS, 1),
-        (GROUP_DIGITS, whole / GROUP_DIGITS),
-        (GROUP_DIGITS, scale / GROUP_DIGITS),
-        (scale % GROUP_DIGITS, 1),
-    ];
-    for (part, (width, count)) in groups.into_iter().enumerate() {
-        if part == 2 {
-            if !significant {
-                put(b'0');
-            }
-            significant = true;
-            if scale > 0 {
-                put(b'.');
-            }
-        }
-        for _ in 0..count {
-            let cut = CodecError::Truncated { at: size, wanted: 1 };
-            let (head, tail) = GROUP_BYTES.get(width).and_then(|n| rest.split_at_checked(*n)).ok_or(cut)?;
-            rest = tail;
-            let value = head.iter().fold(0u32, |value, byte| {
-                let byte = byte ^ mask ^ std::mem::take(&mut flip);
-                value << 8 | u32::from(byte)
-            });
-            let (mut group, mut higher) = ([b'0'; GROUP_DIGITS], value);
-            for digit in group[..width].iter_mut().rev() {
-                (*digit, higher) = (b'0' + (higher % 10) as u8, higher / 10);
-            }
-            if higher > 0 {
-                return Err(CodecError::invalid(format!(
-                    "a decimal's group of {width} digits holds {value}"
-                )));
-            }
-            nonzero |= value != 0;
-            for &digit in &group[..width] {
-                significant |= digit != b'0';
-                if significant {
-                    put(digit);
-                }
-            }
-        }
-    }
+    let too_large =
+        |(width, value)| CodecError::invalid(format!("a decimal's group of {width} digits holds {value}"));
+    text[2..point].rchunks_mut(GROUP_DIGITS).rev().try_for_each(&mut fill).map_err(too_large)?;
+    text[point + 1..][..scale].chunks_mut(GROUP_DIGITS).try_for_each(&mut fill).map_err(too_large)?;
+    text[point] = b'.';
+    let mut start = text[..point].iter().position(|digit| *digit != b'0').unwrap_or(point - 1);
     // Print negative zero as 0.
-    let from = usize::from(negative && !nonzero);
-    let text = text.get(from..len).and_then(|text| std::str::from_utf8(text).ok()).unwrap_or_default();
-    Ok(text.into())
+    if negative && nonzero {
+        start -= 1;
+        text[start] = b'-';
+    }
+    let end = if scale > 0 { point + 1 + scale } else { point };
+    Ok(std::str::from_utf8(&text[start..end]).unwrap_or_default().into())
 }
 
 /// Converts text to a binary decimal. Missing digits after the point become zeros.

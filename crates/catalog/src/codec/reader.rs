@@ -95,9 +95,21 @@ impl Reader {
     ///
     /// # Errors
     /// When the bytes end too early, or the number needs more than 64 bits.
-    #[inline]
+    #[inline(always)]
     pub fn uvarint(&mut self) -> Result<u64, CodecError> {
-        varint::read(|| self.byte())?.ok_or_else(|| {
+        // Column ids and most lengths have one byte.
+        if let Some(byte @ ..0x80) = self.peek() {
+            self.at += 1;
+            return Ok(byte.into());
+        }
+        self.long_uvarint()
+    }
+
+    fn long_uvarint(&mut self) -> Result<u64, CodecError> {
+        let mut rest = self.rest().iter();
+        let number = varint::read(|| rest.next().copied().ok_or(()));
+        self.at = self.bytes.len() - rest.len();
+        number.map_err(|()| CodecError::Truncated { at: self.at, wanted: 1 })?.ok_or_else(|| {
             CodecError::invalid(format!("a varint before offset {} does not fit into 64 bits", self.at))
         })
     }
@@ -106,7 +118,7 @@ impl Reader {
     ///
     /// # Errors
     /// As [`Reader::uvarint`].
-    #[inline]
+    #[inline(always)]
     pub fn varint(&mut self) -> Result<i64, CodecError> {
         let raw = self.uvarint()?;
         Ok((raw >> 1) as i64 ^ -((raw & 1) as i64))
