@@ -2,33 +2,36 @@
 //!
 //! Only the interpreter knows which plan is right for a record, once it gets there. So the threads guess the newest plan of
 //! each table. If a DDL makes the guess wrong, or a row is invalid, the interpreter decodes those rows again.
+//!
+//! The interpreter works while the threads do. Instead of waiting for a record, it decodes a later one.
 
 use std::collections::HashMap;
-use std::sync::{Arc, LazyLock};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, LazyLock, OnceLock};
 
 use binlog_proto::PrewriteBody;
 use binlog_proto::binlog::{PrewriteValue, TableMutation};
 use binlog_types::TableId;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use prost::Message as _;
-use rayon::prelude::*;
-use rayon::{ThreadPool, ThreadPoolBuilder};
+use rayon_core::{ThreadPool, ThreadPoolBuilder};
 
 use super::mutation::{DecodedRows, decode_rows};
-use super::plans::Plans;
+use super::plans::{Plans, PlansByTable};
 
 /// For less than this, waking the threads costs more than they save.
 const MIN_BYTES: usize = 256 << 10;
 /// The same for one record.
 const MIN_RECORD_BYTES: usize = 1 << 10;
 /// The interpreter's own thread still handles each row, so more threads would only wait for it.
-const MAX_THREADS: usize = 4;
+const MAX_THREADS: usize = 3;
 
 /// `None` with one core.
 static THREADS: LazyLock<Option<ThreadPool>> = LazyLock::new(|| {
     let cores = std::thread::available_parallelism().ok().map(usize::from).filter(|cores| *cores > 1)?;
     ThreadPoolBuilder::new()
-        .num_threads(cores.min(MAX_THREADS))
+        .num_threads((cores - 1).min(MAX_THREADS))
         .thread_name(|at| format!("decode-{at}"))
         .build()
         .ok()
@@ -37,9 +40,41 @@ static THREADS: LazyLock<Option<ThreadPool>> = LazyLock::new(|| {
 /// A transaction, and the rows of each of its mutations that had a plan.
 type Guess = (PrewriteValue, Vec<Option<DecodedRows>>);
 
-/// The guesses, by the place of their encoded bytes. It keeps those bytes, so that no others can take that place.
+/// The records of one message, which the threads and the interpreter decode together.
 #[derive(Debug, Default)]
-pub(super) struct DecodedAhead(HashMap<(usize, usize), (Bytes, Guess)>);
+struct Work {
+    plans: Arc<PlansByTable>,
+    records: Vec<Record>,
+    /// The first record that nobody has begun.
+    next: AtomicUsize,
+}
+
+#[derive(Debug)]
+struct Record {
+    /// While these bytes are kept, no others can take their place in memory.
+    value: Bytes,
+    guess: OnceLock<Mutex<Option<Guess>>>,
+}
+
+impl Work {
+    /// Returns false if no record is left.
+    fn decode_next(&self) -> bool {
+        let next = self.records.get(self.next.fetch_add(1, Ordering::Relaxed));
+        next.map(|record| self.decode(record)).is_some()
+    }
+
+    /// Decodes a record, or waits for the thread that does so.
+    fn decode<'a>(&self, record: &'a Record) -> &'a Mutex<Option<Guess>> {
+        record.guess.get_or_init(|| Mutex::new(guess(&self.plans, &record.value)))
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct DecodedAhead {
+    work: Arc<Work>,
+    /// The index of each record, by the place of its encoded bytes.
+    indexes: HashMap<(usize, usize), usize>,
+}
 
 impl DecodedAhead {
     pub(super) fn if_worthwhile<'a>(
@@ -53,20 +88,40 @@ impl DecodedAhead {
         if values.len() < 2 || values.iter().map(Bytes::len).sum::<usize>() < MIN_BYTES {
             return None;
         }
-        Some(THREADS.as_ref()?.install(|| Self::new(plans, values)))
+        let threads = THREADS.as_ref()?;
+        Some(Self::new(plans, values).helped_by(threads))
     }
 
     fn new(plans: &Plans, values: Vec<Bytes>) -> Self {
-        let entry = |value: Bytes| guess(plans, &value).map(|guess| (place(&value), (value, guess)));
-        DecodedAhead(values.into_par_iter().filter_map(entry).collect())
+        let indexes = values.iter().map(place).zip(0..).collect();
+        let records = values.into_iter().map(|value| Record { value, guess: OnceLock::new() }).collect();
+        let work = Work { plans: Arc::clone(&plans.by_table), records, next: AtomicUsize::new(0) };
+        DecodedAhead { work: Arc::new(work), indexes }
+    }
+
+    fn helped_by(self, threads: &ThreadPool) -> Self {
+        let work = Arc::downgrade(&self.work);
+        threads.spawn_broadcast(move |_| while work.upgrade().is_some_and(|work| work.decode_next()) {});
+        self
     }
 
     /// Takes the guess for a `prewrite_value`. Without one, it decodes only the message.
     pub(super) fn take(&mut self, value: &Bytes) -> Result<Guess, prost::DecodeError> {
-        match self.0.remove(&place(value)) {
-            Some((_, guess)) => Ok(guess),
+        match self.take_guess(value) {
+            Some(guess) => Ok(guess),
             None => Ok((PrewriteValue::decode(value.clone())?, Vec::new())),
         }
+    }
+
+    fn take_guess(&mut self, value: &Bytes) -> Option<Guess> {
+        let record = self.work.records.get(self.indexes.remove(&place(value))?)?;
+        while record.guess.get().is_none() && self.work.decode_next() {}
+        let guess = self.work.decode(record).lock().take();
+        if self.indexes.is_empty() {
+            // Free the message now: the next one may come much later.
+            self.work = Arc::default();
+        }
+        guess
     }
 }
 
@@ -74,14 +129,14 @@ fn place(bytes: &Bytes) -> (usize, usize) {
     (bytes.as_ptr().addr(), bytes.len())
 }
 
-fn guess(plans: &Plans, value: &[u8]) -> Option<Guess> {
+fn guess(plans: &PlansByTable, value: &[u8]) -> Option<Guess> {
     // The records of a message share one reference count, for which the threads would fight at each text.
     let value = PrewriteValue::decode(Bytes::copy_from_slice(value)).ok()?;
     let decode = |mutation: &TableMutation| {
         let plan = plans.newest(TableId(mutation.table_id))?;
         let mut changes = Vec::with_capacity(mutation.sequence.len());
-        decode_rows(plan, mutation, |kind| changes.push(kind)).ok()?;
-        Some(DecodedRows { plan: Arc::clone(plan), changes })
+        decode_rows(&plan, mutation, |kind| changes.push(kind)).ok()?;
+        Some(DecodedRows { plan, changes })
     };
     let rows = value.mutations.iter().map(decode).collect();
     Some((value, rows))
@@ -119,18 +174,46 @@ mod tests {
             if guesses {
                 let values = records.iter().filter_map(|body| body.prewrite_value.clone()).collect();
                 interpreter.ahead = DecodedAhead::new(&interpreter.plans, values);
-                assert_eq!(
-                    interpreter.ahead.0.values().filter(|(_, (_, rows))| rows[0].is_some()).count(),
-                    3
-                );
+                let work = &interpreter.ahead.work;
+                let has_rows = |record: &&Record| work.decode(record).lock().as_ref().unwrap().1[0].is_some();
+                assert_eq!(work.records.iter().filter(has_rows).count(), 3);
             }
             let results = Vec::from_iter(
                 records.iter().zip(28..).map(|(body, ts)| interpret(&mut interpreter, ts, body)),
             );
-            assert!(results[1].is_err() && interpreter.ahead.0.is_empty());
+            assert!(results[1].is_err() && interpreter.ahead.work.records.is_empty());
             format!("{results:?}")
         });
         assert!(plain.contains("Int(7)"), "{plain}");
         assert_eq!(plain, guessed);
+    }
+
+    #[test]
+    fn each_record_gets_its_own_rows_whether_the_threads_run_or_are_blocked() {
+        let table = table(10, "t", 2);
+        let insert = |id| dml(2, 10, vec![insert_row(&table, id, &row(id, "a")).unwrap()]);
+        let records = Vec::from_iter((0..500).map(insert));
+        let results = |threads: Option<&ThreadPool>| {
+            let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(2)));
+            let objects = [vec![database()], job(100, job_type::CREATE_TABLE, 10, 2, Some(&table))];
+            interpreter.add_schema_objects(objects.concat(), SchemaVersion(2)).unwrap();
+            if let Some(threads) = threads {
+                let values = records.iter().filter_map(|body| body.prewrite_value.clone()).collect();
+                interpreter.ahead = DecodedAhead::new(&interpreter.plans, values).helped_by(threads);
+            }
+            // A reader may skip records.
+            let read = records.iter().zip(21..).filter(|(_, ts)| ts % 7 != 0);
+            Vec::from_iter(
+                read.map(|(body, ts)| format!("{:?}", interpret(&mut interpreter, ts, body).unwrap())),
+            )
+        };
+        let (plain, threads) = (results(None), ThreadPoolBuilder::new().num_threads(3).build().unwrap());
+        for _ in 0..10 {
+            assert_eq!(results(Some(&threads)), plain);
+        }
+        let gate = Arc::new(Mutex::new(()));
+        let (_closed, shared) = (gate.lock(), Arc::clone(&gate));
+        threads.spawn_broadcast(move |_| drop(shared.lock()));
+        assert_eq!(results(Some(&threads)), plain);
     }
 }

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use binlog_types::TableId;
+use parking_lot::Mutex;
 
 use crate::meta::job_type;
 use crate::row::{LostPartitions, Plan};
@@ -12,19 +13,25 @@ use crate::{Error, SchemaHistory, Table};
 /// The plans for decoding rows, by table id. A table has one for each schema version that is still in use.
 #[derive(Debug, Default)]
 pub(super) struct Plans {
-    by_table: HashMap<TableId, Vec<Arc<Plan>>>,
+    pub(super) by_table: Arc<PlansByTable>,
     pub(super) has_virtual_values: bool,
+}
+
+/// The threads that decode ahead share this with the interpreter.
+#[derive(Debug, Default)]
+pub(super) struct PlansByTable(Mutex<HashMap<TableId, Vec<Arc<Plan>>>>);
+
+impl PlansByTable {
+    pub(super) fn newest(&self, id: TableId) -> Option<Arc<Plan>> {
+        self.0.lock().get(&id)?.last().cloned()
+    }
 }
 
 const PLANS_PER_TABLE: usize = 8;
 
 impl Plans {
     pub(super) fn retain(&mut self, keep: impl Fn(TableId) -> bool) {
-        self.by_table.retain(|id, _| keep(*id));
-    }
-
-    pub(super) fn newest(&self, id: TableId) -> Option<&Arc<Plan>> {
-        self.by_table.get(&id)?.last()
+        self.by_table.0.lock().retain(|id, _| keep(*id));
     }
 
     pub(super) fn get(
@@ -34,8 +41,9 @@ impl Plans {
         target: &Arc<Table>,
         history: &SchemaHistory,
     ) -> Result<Arc<Plan>, Error> {
-        crate::packed::limit_cache(&mut self.by_table);
-        let plans = self.by_table.entry(id).or_default();
+        let mut by_table = self.by_table.0.lock();
+        crate::packed::limit_cache(&mut by_table);
+        let plans = by_table.entry(id).or_default();
         let known = plans.iter().find(|p| Arc::ptr_eq(&p.source, &source) && Arc::ptr_eq(&p.target, target));
         if let Some(plan) = known {
             return Ok(Arc::clone(plan));
