@@ -13,7 +13,6 @@
 mod tests;
 
 use std::collections::btree_map::{BTreeMap, Entry};
-use std::collections::{HashMap, hash_map};
 use std::io;
 
 use binlog_types::{CommitTs, RecordId, StartTs};
@@ -68,9 +67,9 @@ pub(crate) struct Matching {
     /// The id and the timestamp of the last imported row.
     last_import: Option<(i64, u64)>,
     /// The prewrites in memory.
-    open: HashMap<StartTs, Prewrites>,
+    open: BTreeMap<StartTs, Prewrites>,
     memory: usize,
-    spooled: HashMap<StartTs, Spooled>,
+    spooled: BTreeMap<StartTs, Spooled>,
     /// Commits and rollbacks that wait for the end of the scan.
     early_commits: Vec<EarlyCommit>,
     early_rollbacks: Vec<(StartTs, Box<[u8]>)>,
@@ -84,9 +83,9 @@ impl Matching {
             resolved: CommitTs::ZERO,
             is_scanning: true,
             last_import: None,
-            open: HashMap::new(),
+            open: BTreeMap::new(),
             memory: 0,
-            spooled: HashMap::new(),
+            spooled: BTreeMap::new(),
             early_commits: Vec::new(),
             early_rollbacks: Vec::new(),
         }
@@ -285,7 +284,7 @@ impl Matching {
     }
 
     fn take_prewrite(&mut self, start_ts: StartTs, key: &[u8]) -> Option<Images> {
-        let hash_map::Entry::Occupied(mut transaction) = self.open.entry(start_ts) else { return None };
+        let Entry::Occupied(mut transaction) = self.open.entry(start_ts) else { return None };
         let images = transaction.get_mut().remove(key)?;
         self.memory -= images.memory(key);
         if transaction.get().is_empty() {
