@@ -61,6 +61,8 @@ impl DbSettings {
         options.set_enable_write_thread_adaptive_yield(false);
         // Sync new files in small steps. Otherwise a sync of the write-ahead log would wait for a whole file.
         options.set_bytes_per_sync(1 << 20);
+        // Readers scan, so the kernel should read ahead. RocksDB's own read-ahead starts again with each cursor.
+        options.set_advise_random_on_open(false);
         options.set_max_open_files(512);
         options.set_max_log_file_size(16 << 20);
         options.set_keep_log_file_num(4);
