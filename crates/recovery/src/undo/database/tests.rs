@@ -74,8 +74,13 @@ fn stopped(result: &Result<UndoReport, Error>) -> (u64, &UndoError) {
     }
 }
 
-/// Lets the undo pause inside a part, until the test releases the lock `pause`.
+/// Lets the undo pause inside its third part, until the test releases the lock `pause`.
 async fn add_pause(settings: &UndoSettings) -> Session {
+    add_pause_if(settings, "NEW.done_changes > 120").await
+}
+
+/// Like [`add_pause`], in each part whose change of the undo table meets `condition`.
+async fn add_pause_if(settings: &UndoSettings, condition: &str) -> Session {
     let database = settings.database.as_ref().unwrap();
     let mut table = UndoTable::connect(database).await.unwrap();
     table.create_and_lock().await.unwrap();
@@ -83,7 +88,7 @@ async fn add_pause(settings: &UndoSettings) -> Session {
     let mut session = Session::open(database).await.unwrap();
     let trigger = format!(
         "CREATE TRIGGER {SCHEMA}.pause BEFORE UPDATE ON {SCHEMA}.undo FOR EACH ROW \
-         IF NEW.done_changes > 120 THEN DO GET_LOCK('pause', 60); END IF"
+         IF {condition} THEN DO GET_LOCK('pause', 60); END IF"
     );
     session.execute(&trigger).await.unwrap();
     take_pause(&mut session).await;

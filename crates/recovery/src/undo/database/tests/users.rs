@@ -85,9 +85,19 @@ pub(super) async fn run_until(
     server: &SqlServer,
     stop: u64,
 ) -> Result<UndoReport, Error> {
-    let shutdown = poll_fn(|_| if done(server) >= stop { Poll::Ready(()) } else { Poll::Pending });
+    // If the server answers at once, the undo commits a whole part without yielding. So the next part has to pause.
+    let is_next_part = format!("OLD.done_changes >= {stop} AND NEW.done_changes > OLD.done_changes");
+    let mut other = add_pause_if(settings, &is_next_part).await;
+    let shutdown = async {
+        tokio::select! {
+            () = poll_fn(|_| if done(server) >= stop { Poll::Ready(()) } else { Poll::Pending }) => {}
+            () = wait_for_pause(&mut other) => {}
+        }
+    };
     let context = Context::default();
-    context.run_until(shutdown, open(settings).await?.run(plan, settings, &context)).await
+    let result = context.run_until(shutdown, open(settings).await?.run(plan, settings, &context)).await;
+    server.sql(&format!("DROP TRIGGER {SCHEMA}.pause")).unwrap();
+    result
 }
 
 #[tokio::test]
