@@ -154,7 +154,7 @@ impl Live {
                 Some(site) => site,
                 None => Site::start(&programs, mode)?,
             };
-            let result = test(&mut site);
+            let result = test(&mut site).with_context(|| site.pump_logs());
             match site.clear() {
                 Ok(()) => *shared = Some(site),
                 Err(error) => eprintln!("The next test starts new clusters: {error:#}"),

@@ -166,6 +166,16 @@ impl Site {
             .output()?)
     }
 
+    /// The end of each pump's log. It says why a pump does not advance.
+    pub(crate) fn pump_logs(&self) -> String {
+        let end = |pump: &Node| {
+            let log = pump.process.output();
+            let lines: Vec<&str> = log.lines().collect();
+            format!("the end of a pump's log:\n{}\n", lines[lines.len().saturating_sub(40)..].join("\n"))
+        };
+        self.pumps.iter().map(end).collect()
+    }
+
     /// Stops the drainers, and drops everything that a test has created.
     pub(crate) fn clear(&mut self) -> anyhow::Result<()> {
         self.drainers.clear();
