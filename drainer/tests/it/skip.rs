@@ -1,23 +1,13 @@
 //! The drainer waits for a DDL whose job is missing, and an operator skips it.
 
-use std::time::{Duration, Instant};
-
 use binlog_catalog::encode::{insert_row, prewrite_value};
 use binlog_proto::PrewriteBody;
-use binlog_testkit::Client;
+use binlog_testkit::{Client, eventually};
 use binlog_types::{CommitTs, NodeId, SchemaVersion};
 
 use crate::large::{row, schema, table};
 use crate::replicate::http;
 use crate::site::Site;
-
-async fn until(what: &str, mut done: impl AsyncFnMut() -> bool) {
-    let begun = Instant::now();
-    while !done().await {
-        assert!(begun.elapsed() < Duration::from_secs(40), "{what}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-}
 
 /// Inserts a row into the table `k`.
 fn rows(id: i64) -> PrewriteBody {
@@ -53,7 +43,7 @@ async fn what_is_waited_for_is_named_and_what_is_not_wanted_is_left_out() {
     std::fs::write(site.cluster().dir().join("actions.json"), "{").unwrap();
     let drainer = site.drainer().await;
     let addr = drainer.addr.clone();
-    until("it does not say what it waits for", async || {
+    eventually("it does not say what it waits for", async || {
         let status = http(&addr, "GET /status").await;
         status.contains(&format!("DDL job 101, which the record at commit_ts {unknown} needs"))
     })
@@ -63,7 +53,7 @@ async fn what_is_waited_for_is_named_and_what_is_not_wanted_is_left_out() {
     let taken = http(&addr, &format!("PUT /skip/{unwanted}")).await;
     assert!(taken.contains("\"code\": 200"), "{taken}");
     client.put_schema(schema(&[&second]), 3).await;
-    until("it does not go on", async || site.checkpoint().await.raw() >= last).await;
+    eventually("it does not go on", async || site.checkpoint().await.raw() >= last).await;
     assert_eq!((site.digest("d.k").await.rows, site.digest("d.b").await.rows), (2, 0));
     let refused = http(&addr, &format!("PUT /skip/{unwanted}")).await;
     assert!(refused.contains("\"code\": 3") && refused.contains("it is already applied"), "{refused}");
@@ -94,14 +84,14 @@ async fn an_order_for_a_stopped_drainer_leaves_the_table_in_doubt_until_it_is_tr
     registry.order_skip(&id, CommitTs::new(unwanted)).await.unwrap();
 
     let drainer = site.drainer().await;
-    until("it does not go on", async || site.checkpoint().await.raw() >= last).await;
+    eventually("it does not go on", async || site.checkpoint().await.raw() >= last).await;
     drainer.crash().await;
     assert_eq!(site.digest("d.k").await.rows, 1);
     assert!(registry.ordered_skips(&id).await.unwrap().is_empty());
 
     let drainer = site.drainer().await;
     let listed = format!(r#""TablesInDoubt":[{{"table":"d.k","since":{unwanted},"cause":"skip""#);
-    until("it has no doubt", async || http(&drainer.addr, "GET /status").await.contains(&listed)).await;
+    eventually("it has no doubt", async || http(&drainer.addr, "GET /status").await.contains(&listed)).await;
     let metrics = http(&drainer.addr, "GET /metrics").await;
     assert!(
         metrics
@@ -114,7 +104,7 @@ async fn an_order_for_a_stopped_drainer_leaves_the_table_in_doubt_until_it_is_tr
     drainer.crash().await;
 
     let (drainer, last) = (site.drainer().await, client.commit(rows(3)).await);
-    until("it does not go on", async || site.checkpoint().await.raw() >= last).await;
+    eventually("it does not go on", async || site.checkpoint().await.raw() >= last).await;
     let status = http(&drainer.addr, "GET /status").await;
     assert!(status.contains(r#""TablesInDoubt":[]"#), "{status}");
     drainer.stop().await;

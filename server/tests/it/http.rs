@@ -15,6 +15,14 @@ pub(crate) async fn request(addr: &str, method: &str, path: &str) -> String {
     request_with(addr, method, path, "").await
 }
 
+/// One of the store's metrics.
+pub(crate) async fn storage_metric(addr: &str, name: &str) -> usize {
+    let reply = request(addr, "GET", "/metrics").await;
+    let name = format!("binlog_pump_storage_{name} ");
+    let value = reply.lines().find_map(|line| line.strip_prefix(&*name)).unwrap();
+    value.parse::<f64>().unwrap() as usize
+}
+
 /// Sends a request with more header lines.
 async fn request_with(addr: &str, method: &str, path: &str, headers: &str) -> String {
     let mut stream = TcpStream::connect(addr).await.unwrap();

@@ -10,6 +10,7 @@ use tokio::time::timeout;
 use tonic::codec::CompressionEncoding::Gzip;
 
 use crate::harness::{Client, Root, text};
+use crate::http::storage_metric;
 use crate::requests::RawClient;
 
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -97,14 +98,6 @@ async fn pulling_a_large_transaction_needs_little_memory_and_stuck_drainers_dela
     // A reader that continues later misses nothing.
     let answer = stuck.remove(0).message().await.unwrap().unwrap();
     assert_eq!(answer.entity.unwrap().payload.len(), expected[0]);
-}
-
-/// One of the store's metrics.
-async fn storage_metric(addr: &str, name: &str) -> usize {
-    let reply = crate::http::request(addr, "GET", "/metrics").await;
-    let name = format!("binlog_pump_storage_{name} ");
-    let value = reply.lines().find_map(|line| line.strip_prefix(&*name)).unwrap();
-    value.parse::<f64>().unwrap() as usize
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use axum::body::Body;
+use binlog_testkit::eventually;
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _, stream};
 use hyper::client::conn::http2::{SendRequest, handshake};
@@ -13,6 +14,7 @@ use tokio::time::timeout;
 use tonic::codec::CompressionEncoding::Gzip;
 
 use crate::harness::{Client, TestPump, prewrite};
+use crate::http::storage_metric;
 
 const MIB: usize = 1 << 20;
 
@@ -80,11 +82,12 @@ async fn clients_that_send_little_or_slowly_keep_nobody_waiting() {
     // Now they hold the whole budget, and more of them wait.
     let half = piece.slice(..MIB / 2);
     let stopped: Vec<_> = (0..300).map(|_| client.write(MIB, stream::iter([half.clone()]))).collect();
-    tokio::time::sleep(Duration::from_millis(500)).await;
+    let any_is_refused = || stopped.iter().any(JoinHandle::is_finished);
+    let is_full = async || storage_metric(&pump.addr, "queued_bytes").await >= (300 + 255) * MIB;
+    eventually("the budget does not fill", async || any_is_refused() || is_full().await).await;
     writes_are_stored(&mut pump.client, &[20 << 10, 4 * MIB]).await;
-    let refused: Vec<_> = stopped.into_iter().filter(JoinHandle::is_finished).collect();
-    assert!(!refused.is_empty());
-    for refused in refused {
+    eventually("no request is refused", async || any_is_refused()).await;
+    for refused in stopped.into_iter().filter(JoinHandle::is_finished) {
         assert!(refused.await.unwrap().starts_with("the request arrived too slowly"));
     }
     for left in announced.iter().chain([&slow]) {

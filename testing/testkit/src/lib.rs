@@ -69,7 +69,7 @@ pub use follower::Follower;
 pub use kafka_broker::KafkaBroker;
 pub use metrics::missing_metrics;
 pub use original_pump::{OriginalPump, leave_value_log};
-pub use process::{Process, free_port, wait_for_port, wait_until};
+pub use process::{Process, eventually, free_port, wait_for_port, wait_until};
 pub use recording::{FeedMessage, Recording};
 pub use relay::relay_from_outside;
 pub use replay::Replayer;

@@ -61,6 +61,18 @@ pub fn wait_until(limit: Duration, mut done: impl FnMut() -> bool) -> bool {
     }
 }
 
+/// Like [`wait_until`], in an async test.
+///
+/// # Panics
+/// With the text `failure`, after 40 seconds.
+pub async fn eventually(failure: &str, mut done: impl AsyncFnMut() -> bool) {
+    let start = Instant::now();
+    while !done().await {
+        assert!(start.elapsed() < Duration::from_secs(40), "{failure}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
 /// A running program. Dropping it kills the process. If the test panics, its output is printed.
 #[derive(Debug)]
 pub struct Process {
