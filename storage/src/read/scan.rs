@@ -140,27 +140,25 @@ impl Scan {
                 .map(|fragment| fragment.payload.len() as u64)
                 .sum());
         }
-        let last_key = LogKey { commit_ts, start_ts, fragment: u32::MAX };
-        let mut cursor = db.cursor(Cf::Log, &last_key.encode(), None, ReadPattern::FewEntries);
-        cursor.seek_back(&last_key.encode());
-        let last_fragment = match cursor.entry()? {
-            Some((key, value)) => {
-                let key = decode_key(key)?;
-                let (header, _, payload) =
-                    record::split(value).map_err(|e| e.with_position(|| position(&key)))?;
-                Some((key, header, payload.len() as u64))
+        // Search for the last fragment: double its number, then bisect. A backward seek would be shorter, but it
+        // reads blocks of other records, so damage there would hide this record.
+        let (mut present, mut absent) = (0, u32::MAX);
+        while absent - present > 1 {
+            let fragment = present + present.clamp(1, (absent - present) / 2);
+            let key = LogKey { commit_ts, start_ts, fragment };
+            let Some(value) = db.get(Cf::Log, &key.encode())? else {
+                absent = fragment;
+                continue;
+            };
+            let (header, _, payload) =
+                record::split(value.as_ref()).map_err(|error| error.with_position(|| position(&key)))?;
+            if header.last {
+                // All fragments but the last have the same length.
+                return Ok(u64::from(fragment) * fragment_len + payload.len() as u64);
             }
-            None => None,
-        };
-        match last_fragment {
-            // All fragments but the last have the same length.
-            Some((key, header, length))
-                if (key.commit_ts, key.start_ts, header.last) == (commit_ts, start_ts, true) =>
-            {
-                Ok(u64::from(key.fragment) * fragment_len + length)
-            }
-            _ => Err(self.missing_fragment_error(&LogKey { fragment: first.sequence + 1, ..last_key })),
+            present = fragment;
         }
+        Err(self.missing_fragment_error(&LogKey { commit_ts, start_ts, fragment: absent }))
     }
 
     /// Takes fragments from `buffered`: up to `max_bytes`, but at least one.

@@ -73,9 +73,4 @@ impl<'db> Cursor<'db> {
     pub(crate) fn seek(&mut self, key: &[u8]) {
         self.iterator.seek(key);
     }
-
-    /// Moves to the last entry at or below `key`.
-    pub(crate) fn seek_back(&mut self, key: &[u8]) {
-        self.iterator.seek_for_prev(key);
-    }
 }

@@ -190,3 +190,18 @@ fn bundles_are_not_flushed_with_every_log_file() {
     store.close().unwrap();
     assert_eq!(rows(&open(dir.path())), expected);
 }
+
+#[test]
+fn a_scan_knows_the_length_of_a_record_with_any_number_of_fragments() {
+    let dir = quick_dir();
+    let store = open(dir.path());
+    for halves in 1..=70 {
+        let (start, length) = (10 * halves as u64, halves * options().tuning.fragment_bytes / 2);
+        store.write(prewrite_of(start, vec![7; length].into())).unwrap();
+        store.write(commit(start, start + 1)).unwrap();
+        barrier(&store);
+        let mut scan = store.scan(range(start, start + 1)).unwrap();
+        let first = scan.next_batch(0).unwrap().remove(0);
+        assert_eq!(scan.payload_len(&first), Ok(length as u64));
+    }
+}

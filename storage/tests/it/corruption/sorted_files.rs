@@ -3,9 +3,11 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use binlog_storage::{Error, ImportedRecords, Store};
+use binlog_storage::{Error, ImportedRecords, Store, Tuning};
 use binlog_testdisk::{bits, flip_bit};
 use binlog_types::Range;
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
 use tempfile::TempDir;
 
 use super::{commits, edit, fragment_key, store_with};
@@ -85,6 +87,39 @@ fn a_damaged_block_of_the_newest_file_hides_no_earlier_record() {
     let store = Store::open_read_only(dir.path()).unwrap();
     assert_eq!(corrupt_ranges(&store), [range(290, 391)]);
     assert_eq!(rows_of(&try_scan(&store, 0, 310).unwrap()).len(), 27);
+}
+
+#[test]
+fn a_damaged_block_hides_no_other_large_record() {
+    // Each fragment fills a block, and cannot be compressed.
+    const FRAGMENT: usize = 40 << 10;
+    let mut payload = vec![0; 4 * FRAGMENT];
+    StdRng::seed_from_u64(1).fill(&mut payload[..]);
+    let (dir, mut options) = (quick_dir(), options());
+    options.tuning = Tuning { fragment_bytes: FRAGMENT, ..Tuning::default() };
+    let store = Store::open(dir.path(), options).unwrap();
+    let commits_of_files = [[11, 21], [31, 41], [51, 61]];
+    for commits in commits_of_files {
+        for at in commits {
+            store.write(prewrite_of(at - 1, payload.clone().into())).unwrap();
+            store.write(commit(at - 1, at)).unwrap();
+        }
+        barrier(&store);
+        store.flush().unwrap();
+    }
+    store.close().unwrap();
+    let files: [_; 3] = files_of_records(dir.path()).try_into().unwrap();
+    for ((file, _), commits) in files.iter().zip(commits_of_files) {
+        for block in 0..8 {
+            let bit = 8 * (block * FRAGMENT + FRAGMENT / 2) as u64;
+            flip_bit(file, bit);
+            let store = Store::open_read_only(dir.path()).unwrap();
+            let mut lost = commits_of_files.concat();
+            lost.retain(|&at| try_scan(&store, at - 1, at).is_err());
+            assert_eq!(lost, [commits[block / 4]], "block {block} of the file with {commits:?}");
+            flip_bit(file, bit);
+        }
+    }
 }
 
 #[test]
