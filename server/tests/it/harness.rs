@@ -138,6 +138,18 @@ impl Client {
         (c.commit_ts, joined(&p, &c))
     }
 
+    /// Sends a commit that is in time but has no prewrite. Returns its commit_ts.
+    pub(crate) async fn commit_without_prewrite(&mut self) -> i64 {
+        // Another transaction holds the watermark. Otherwise it could pass the commit_ts before the commit arrives.
+        let open = prewrite(self.ts().await, 1, 10);
+        self.send(&open).await.unwrap();
+        let never_sent = prewrite(self.ts().await, 1, 10);
+        let alone = commit(&never_sent, self.ts().await);
+        self.send(&alone).await.unwrap();
+        self.send(&rollback(&open)).await.unwrap();
+        alone.commit_ts
+    }
+
     /// The binlogs after `after`, up to the first one at or above `through`, without fake binlogs.
     pub(crate) async fn pull(&mut self, after: i64, through: i64) -> Vec<Bytes> {
         let start_from = Some(Pos { suffix: 0, offset: after });

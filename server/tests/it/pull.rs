@@ -77,9 +77,7 @@ async fn another_cluster_is_refused() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_commit_without_prewrite_is_left_out_and_counted() {
     let mut pump = TestPump::start().await;
-    let never_sent = prewrite(pump.client.ts().await, 1, 10);
-    let alone = commit(&never_sent, pump.client.ts().await);
-    pump.client.send(&alone).await.unwrap();
+    pump.client.commit_without_prewrite().await;
     let (through, expected) = pump.client.transaction(1, 10).await;
     assert_eq!(pump.client.pull(0, through).await, [expected]);
     let counted = async {

@@ -99,11 +99,8 @@ async fn a_scan_above_the_watermark_waits_or_reports_not_yet() {
 async fn a_scan_fails_at_a_gap_that_is_not_accepted() {
     let mut pump = TestPump::start().await;
     let before = u64::try_from(pump.client.transaction(1, 50).await.0).unwrap();
-    let lost = prewrite(pump.client.ts().await, 1, 10);
-    let lost = commit(&lost, pump.client.ts().await);
-    pump.client.send(&lost).await.unwrap();
+    let at = u64::try_from(pump.client.commit_without_prewrite().await).unwrap();
     let behind = u64::try_from(pump.client.transaction(1, 50).await.0).unwrap();
-    let at = lost.commit_ts as u64;
     let request = ScanRequest { through: behind, wait_millis: 10_000, ..Default::default() };
     let mut stream = pump.client.store.scan(request.clone()).await.unwrap().into_inner();
     let mut found = Vec::new();
