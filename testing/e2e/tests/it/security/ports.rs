@@ -8,10 +8,11 @@ use std::path::Path;
 use std::thread;
 
 use binlog_e2e::program;
+use binlog_formats::messages::message;
 use binlog_proto::binlog::cistern_client::CisternClient;
 use binlog_proto::binlog::{Binlog, NotifyReq, Pos, PullBinlogReq, WriteBinlogReq};
 use binlog_proto::store::{ScanRequest, SchemaRequest, TsoRequest};
-use binlog_testkit::{Client, Process, fixtures, free_port, wait_until};
+use binlog_testkit::{Client, KafkaBroker, Process, fixtures, free_port, wait_until};
 use flate2::write::GzEncoder;
 use prost::Message as _;
 use tonic::transport::Endpoint;
@@ -19,6 +20,7 @@ use tonic::transport::Endpoint;
 use super::http2::{self, CONTINUATION, HEADERS, PING, RESET, SETTINGS, begin_call, call, connection, frame};
 use super::mutator::Mutator;
 use super::{TIMEOUT, curl};
+use crate::arbiter::setup::Topic;
 
 /// The programs' limit of open files. The attack opens more connections.
 const FILES: usize = 256;
@@ -232,8 +234,13 @@ fn a_drainer_survives_hostile_clients() {
 #[test]
 fn an_arbiter_survives_hostile_clients() {
     let dir = tempfile::tempdir().unwrap();
-    let flags = format!("-up.topic t -up.kafka-addrs 127.0.0.1:{} -down.path db", free_port());
-    let arbiter = Victim::start("arbiter", dir.path(), &flags, "arbiter starts");
+    // An arbiter stops by itself if it cannot read its topic at the start.
+    let broker = KafkaBroker::start(&[]).unwrap();
+    let dml_data = Some(message::DmlData::default());
+    let empty = message::Binlog { commit_ts: 1, dml_data, ..Default::default() };
+    Topic::new(&broker, "t").send(&[empty.encode_to_vec()]);
+    let flags = format!("-up.topic t -up.kafka-addrs {} -down.path db", broker.address());
+    let arbiter = Victim::start("arbiter", dir.path(), &flags, "reading the topic");
     arbiter.attack(&[("/other.Service/Call", Vec::new())], |arbiter| {
         assert!(arbiter.get("/metrics").contains("binlog_arbiter"));
     });
