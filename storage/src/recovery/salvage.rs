@@ -77,10 +77,14 @@ pub(crate) fn complete_in_files(db: &Db, safe_point: CommitTs) -> Result<CommitT
     if identity::captured_after(db)?.is_some() {
         return Ok(identity::read_ts(db, meta::WATERMARK)?.max(safe_point));
     }
-    let Some((key, value)) = db.last_entry(Cf::Log)? else { return Ok(safe_point) };
-    let Some(commit_ts) = LogKey::commit_ts_of(&key) else { return Ok(safe_point) };
-    // A file may end in the middle of a record.
-    let record_is_complete = record::split(&value).is_ok_and(|(header, ..)| header.last);
+    // A file may end in the middle of a record. Assume so if its last block is damaged.
+    let (key, record_is_complete) = match db.last_entry(Cf::Log) {
+        Ok(Some((key, value))) => (Some(key), record::split(&value).is_ok_and(|(header, ..)| header.last)),
+        Ok(None) => return Ok(safe_point),
+        Err(Error::Corrupt { .. }) => (db.file_bounds(Cf::Log)?.max(), false),
+        Err(error) => return Err(error),
+    };
+    let Some(commit_ts) = key.and_then(|key| LogKey::commit_ts_of(&key)) else { return Ok(safe_point) };
     let files_complete_through =
         if record_is_complete { commit_ts } else { CommitTs::from(commit_ts.ts().prev()) };
     Ok(files_complete_through.max(safe_point))
@@ -135,7 +139,12 @@ pub(crate) fn before_first_record(
     watermark: CommitTs,
 ) -> Result<CommitTs, Error> {
     let cursor = db.cursor(Cf::Log, &[], None, ReadPattern::FewEntries);
-    let in_files = cursor.entry()?.and_then(|(key, _)| LogKey::commit_ts_of(key));
+    let in_files = match cursor.entry() {
+        Err(Error::Corrupt { .. }) => {
+            db.file_bounds(Cf::Log)?.min().and_then(|key| LogKey::commit_ts_of(&key))
+        }
+        first => first?.and_then(|(key, _)| LogKey::commit_ts_of(key)),
+    };
     let first_recovered = recovered.records_through(watermark).next().map(|record| record.commit_ts);
     let before_first = in_files.into_iter().chain(first_recovered).map(|first| first.ts().prev().into());
     Ok(before_first.fold(watermark, CommitTs::min))

@@ -181,6 +181,13 @@ impl Db {
         Ok(below.map(|file| file.size as u64).sum())
     }
 
+    /// The first and the last key of each file, in no order. They come from the MANIFEST, so a damaged file has them, too.
+    pub(crate) fn file_bounds(&self, cf: Cf) -> Result<impl Iterator<Item = Vec<u8>>, Error> {
+        let mut files = self.db.live_files().map_err(db_error("list its files", &self.dir))?;
+        files.retain(|file| file.column_family_name == cf.name());
+        Ok(files.into_iter().flat_map(|file| [file.start_key, file.end_key]).flatten())
+    }
+
     /// The name of the file that has `key`, for error messages.
     pub(crate) fn file_of(&self, cf: Cf, key: &[u8]) -> Option<String> {
         let files = self.db.live_files().ok()?;

@@ -10,7 +10,7 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tempfile::TempDir;
 
-use super::{commits, edit, fragment_key, store_with};
+use super::{commits, edit, entry_offsets, fragment_key, newest, store_with};
 use crate::support::*;
 
 /// The files of `log`, in the order of their records, each with its level.
@@ -87,6 +87,36 @@ fn a_damaged_block_of_the_newest_file_hides_no_earlier_record() {
     let store = Store::open_read_only(dir.path()).unwrap();
     assert_eq!(corrupt_ranges(&store), [range(290, 391)]);
     assert_eq!(rows_of(&try_scan(&store, 0, 310).unwrap()).len(), 27);
+}
+
+#[test]
+fn a_damaged_last_block_and_a_corrupt_marker_hide_no_earlier_record() {
+    let (dir, _) = three_files();
+    edit(dir.path(), |db| {
+        db.put_cf(db.cf_handle("commit").unwrap(), 30_u64.to_be_bytes(), b"nonsense").unwrap();
+    });
+    flip_bit(&files_of_records(dir.path())[2].0, 80);
+    let store = Store::open_read_only(dir.path()).unwrap();
+    assert_eq!(store.watermark().raw(), 290, "the last record may be incomplete");
+    assert_eq!(rows_of(&try_scan(&store, 0, 190).unwrap()).len(), 17);
+    assert!(matches!(try_scan(&store, 200, 290), Err(Error::Corrupt { .. })));
+}
+
+#[test]
+fn a_damaged_first_block_and_a_lost_write_hide_no_other_file() {
+    let (dir, _) = three_files();
+    let _running = store_with(dir.path(), (310..400).step_by(10));
+    let image = crash_image(dir.path());
+    flip_bit(&files_of_records(image.path())[0].0, 80);
+    let log = newest(image.path(), "log");
+    let mut bytes = fs::read(&log).unwrap();
+    bytes[entry_offsets(&log)[5] + 7..][..16].fill(0x55);
+    fs::write(log, bytes).unwrap();
+    let store = Store::open_read_only(image.path()).unwrap();
+    let may_be_purged: Vec<_> = store.gaps().iter().map(|gap| gap.range).collect();
+    assert_eq!(may_be_purged, [range(0, 10)]);
+    assert_eq!(rows_of(&try_scan(&store, 100, 291).unwrap()).len(), 18);
+    assert!(matches!(try_scan(&store, 10, 100), Err(Error::Corrupt { .. })));
 }
 
 #[test]
