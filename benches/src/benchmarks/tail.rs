@@ -25,6 +25,8 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     store::wait_for_watermark(&store, oracle.last())?;
     let (writes, lags) = (Latencies::new(), Latencies::new());
     let submitted = Submitted::default();
+    // The reader's thread may begin after the first commits.
+    let before_writes = store.watermark();
     let meter = Meter::start(None)?;
     let (read, written) = std::thread::scope(|scope| {
         let (wake, woken) = channel();
@@ -35,12 +37,8 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
         }));
         let reader = scope.spawn(|| {
             let woken = woken;
-            let mut follower = Follower {
-                store: &store,
-                at: store.watermark(),
-                submitted: &submitted,
-                lags: lags.recorder(),
-            };
+            let mut follower =
+                Follower { store: &store, at: before_writes, submitted: &submitted, lags: lags.recorder() };
             loop {
                 let ended = woken.recv_timeout(Duration::from_secs(60));
                 while woken.try_recv().is_ok() {}
