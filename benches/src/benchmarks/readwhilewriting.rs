@@ -19,12 +19,15 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     let (read, written) = std::thread::scope(|scope| {
         let reader = scope.spawn(|| -> anyhow::Result<(u64, u64)> {
             let (mut records, mut bytes) = (0, 0);
-            while !stop.load(Ordering::Relaxed) {
+            // Read at least once: this thread may begin after a short run of the writers.
+            loop {
                 let (n, b) = store::scan(&store, store::readable(&store))?;
                 records += n;
                 bytes += b;
+                if stop.load(Ordering::Relaxed) {
+                    return Ok((records, bytes));
+                }
             }
-            Ok((records, bytes))
         });
         let written = run_writers(session, &store, &oracle, &latencies, write_transactions);
         stop.store(true, Ordering::Relaxed);
