@@ -26,7 +26,7 @@ pub(super) enum FlawKind {
     FlippedBit(usize),
     /// An entry that may have been durable is lost. So the rest of the file and these later files are of no use.
     LostEntry { later_files: Vec<PathBuf> },
-    /// The end of a sorted file has more damage than one bit. RocksDB must not open the file, so a reader gets an empty one.
+    /// The end of a sorted file has damage that cannot be corrected. RocksDB must not open the file, so a reader gets an empty one.
     DamagedTrailer,
 }
 

@@ -32,9 +32,10 @@ pub(super) fn find_flaw(path: &Path) -> Option<Flaw> {
     if !trailer.is_finished() || trailer.verify().is_some() {
         return None;
     }
-    Some(match trailer.flipped_bit() {
-        Some(bit) => Flaw::flipped_bit(path, bit),
-        None => Flaw { path: path.to_owned(), offset: 0, kind: FlawKind::DamagedTrailer },
+    Some(match trailer.suspect_bits()[..] {
+        [bit] => Flaw::flipped_bit(path, bit),
+        // A wrong guess between two bits would hide the damage behind a matching checksum.
+        _ => Flaw { path: path.to_owned(), offset: 0, kind: FlawKind::DamagedTrailer },
     })
 }
 
@@ -61,6 +62,12 @@ impl Trailer {
 
     /// `None`: a checksum does not match.
     fn verify(&self) -> Option<()> {
+        let (at, size, salt) = self.find_properties()?;
+        self.block(at, size, salt).map(drop)
+    }
+
+    /// The place and the size of the properties, and the salt. `None`: a checksum on the way there does not match.
+    fn find_properties(&self) -> Option<(usize, usize, u32)> {
         let footer_at = self.bytes.len().checked_sub(FOOTER_BYTES)?;
         let mut footer = *self.bytes.last_chunk::<FOOTER_BYTES>()?;
         let (stored, salt, size) = (u32_at(&footer, 5)?, u32_at(&footer, 9)?, u32_at(&footer, 13)? as usize);
@@ -71,7 +78,7 @@ impl Trailer {
         let key_at = places.windows(PROPERTIES_KEY.len()).position(|key| key == PROPERTIES_KEY)?;
         let (offset, rest) = varint(&places[key_at + PROPERTIES_KEY.len()..])?;
         let (size, _) = varint(rest)?;
-        self.block(offset.checked_sub(self.offset)?.try_into().ok()?, size.try_into().ok()?, salt).map(drop)
+        Some((offset.checked_sub(self.offset)?.try_into().ok()?, size.try_into().ok()?, salt))
     }
 
     /// The content of a block. `None`: its checksum does not match.
@@ -89,15 +96,19 @@ impl Trailer {
         Some(hash.wrapping_add(salt ^ (offset as u32).wrapping_add((offset >> 32) as u32)))
     }
 
-    /// The number in the file of the one bit that keeps the checksums from matching.
-    fn flipped_bit(&mut self) -> Option<u64> {
-        let bit = (0..8 * self.bytes.len()).rev().find(|bit| {
+    /// The number in the file of each bit that alone would make the checksums match.
+    ///
+    /// The checksum is a hash of 32 bits, and the properties have about 8,000 bits. So for one flipped bit in 500,000,
+    /// a second one fits by chance.
+    fn suspect_bits(&mut self) -> Vec<u64> {
+        let first_bit = 8 * self.offset;
+        let bits = (0..8 * self.bytes.len()).filter(|bit| {
             self.bytes[bit / 8] ^= 1 << (bit % 8);
             let is_intact = self.verify().is_some();
             self.bytes[bit / 8] ^= 1 << (bit % 8);
             is_intact
-        })?;
-        Some(8 * self.offset + bit as u64)
+        });
+        bits.map(|bit| first_bit + bit as u64).collect()
     }
 }
 
@@ -114,6 +125,8 @@ fn varint(bytes: &[u8]) -> Option<(u64, &[u8])> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::HashSet;
+
     use super::super::{DbSettings, write_sorted_file};
     use super::*;
 
@@ -126,13 +139,42 @@ mod tests {
         let mut trailer = Trailer::read(&path).unwrap();
         assert!(trailer.offset > 0 && trailer.is_finished() && trailer.verify().is_some());
         let end = 8 * trailer.bytes.len();
+        let mut wrong_suspects = 0;
         for bit in (end - 8 * 900..end).rev().step_by(37) {
             trailer.bytes[bit / 8] ^= 1 << (bit % 8);
             assert!(trailer.is_finished() && trailer.verify().is_none(), "bit {bit}");
-            assert_eq!(trailer.flipped_bit(), Some(8 * trailer.offset + bit as u64));
+            let suspects = trailer.suspect_bits();
+            assert!(suspects.contains(&(8 * trailer.offset + bit as u64)), "bit {bit}: {suspects:?}");
+            wrong_suspects += suspects.len() - 1;
             trailer.bytes[bit / 8] ^= 1 << (bit % 8);
         }
+        // Each file has other properties. If two of these bits fit for each other, that counts twice.
+        assert!(wrong_suspects <= 2, "{wrong_suspects}");
         trailer.bytes[end / 8 - 500] ^= 3;
-        assert_eq!(trailer.flipped_bit(), None);
+        assert!(trailer.suspect_bits().is_empty());
+    }
+
+    #[test]
+    fn no_bit_is_corrected_if_two_fit_the_checksum() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("file");
+        write_sorted_file(&path, &DbSettings::small(), |put| put(b"key", b"value")).unwrap();
+        let mut trailer = Trailer::read(&path).unwrap();
+        let (at, size, salt) = trailer.find_properties().unwrap();
+        // Change the properties until two different flips give the same checksum.
+        let shared_checksum = (0..u32::MAX).find_map(|attempt| {
+            trailer.bytes[at..][..4].copy_from_slice(&attempt.to_le_bytes());
+            let mut seen = HashSet::new();
+            (8 * at..8 * (at + size)).find_map(|bit| {
+                trailer.bytes[bit / 8] ^= 1 << (bit % 8);
+                let checksum = trailer.checksum(&trailer.bytes[at..=at + size], at, salt);
+                trailer.bytes[bit / 8] ^= 1 << (bit % 8);
+                checksum.filter(|checksum| !seen.insert(*checksum))
+            })
+        });
+        trailer.bytes[at + size + 1..][..4].copy_from_slice(&shared_checksum.unwrap().to_le_bytes());
+        assert_eq!((trailer.offset, trailer.suspect_bits().len()), (0, 2));
+        std::fs::write(&path, trailer.bytes).unwrap();
+        assert_eq!(find_flaw(&path).unwrap().kind, FlawKind::DamagedTrailer);
     }
 }
