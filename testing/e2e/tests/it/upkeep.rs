@@ -15,7 +15,7 @@ use crate::table_copy::{live_server, replayed};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 /// One table with a key, and one without.
-const TWO_TABLES: &str = "~^(ints|nopk)$";
+pub(crate) const TWO_TABLES: &str = "~^(ints|nopk)$";
 
 pub(crate) struct Source {
     pub(crate) system: System,
@@ -36,7 +36,7 @@ impl Source {
         Ok(Source { system, tidb, url: format!("mysql://reader@127.0.0.1:{port}") })
     }
 
-    fn replica(&self, server: Option<SqlClient>, tables: &str) -> Result<Replica> {
+    pub(crate) fn replica(&self, server: Option<SqlClient>, tables: &str) -> Result<Replica> {
         let mut replica = Replica::new(&program("drainer"), &self.system.cluster.url(), &self.url, server)?;
         replica.syncer += &format!("replicate-do-table = [{{ db-name = 'types', tbl-name = '{tables}' }}]\n");
         Ok(replica)

@@ -7,6 +7,7 @@ mod command_line;
 mod environment;
 mod messages;
 mod running;
+mod with_source;
 
 use std::collections::BTreeSet;
 use std::fs;

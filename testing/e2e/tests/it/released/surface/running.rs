@@ -178,7 +178,7 @@ fn metrics_in_the_code() -> Facts {
 }
 
 /// The type of each metric, and the names of its labels.
-fn metric_names(node: &str, text: &str) -> Facts {
+pub(super) fn metric_names(node: &str, text: &str) -> Facts {
     let mut facts = Facts::new();
     for line in text.lines() {
         if let Some(declaration) = line.strip_prefix("# TYPE ") {
