@@ -6,6 +6,7 @@ mod error;
 mod flaw;
 #[cfg(test)]
 mod fuzz;
+mod lock;
 mod log_entry;
 mod log_files;
 mod metrics;
@@ -22,6 +23,7 @@ use tempfile::TempDir;
 use crate::Error;
 use error::db_error;
 use flaw::Flaw;
+use lock::WriterLock;
 
 pub(crate) use column_family::Cf;
 pub(crate) use cursor::{Cursor, OwnedEntry, ReadPattern};
@@ -48,6 +50,8 @@ pub(crate) struct Db {
     reads_meta_copy: bool,
     /// The directory that a read-only database reads in place of `dir`. It comes after `db`, so that it is deleted last.
     _mended_copy: Option<TempDir>,
+    /// `None`: the database is read-only. It comes after `db`, so that it ends last.
+    _lock: Option<WriterLock>,
 }
 
 impl std::fmt::Debug for Db {
@@ -59,6 +63,8 @@ impl std::fmt::Debug for Db {
 impl Db {
     /// Opens the database in `dir`. Creates it if there is none.
     pub(crate) fn open(dir: &Path, settings: &DbSettings) -> Result<Self, Error> {
+        let lock = WriterLock::take(dir)?;
+        let rocksdb_lock = lock.exclude_earlier_releases(dir)?;
         let mut flaws = find_flaws(dir)?;
         if flaws.iter().any(Flaw::makes_file_unsafe) {
             // A power failure can leave such a file before it is part of the database. RocksDB deletes it without reading it.
@@ -69,10 +75,18 @@ impl Db {
             flaws.retain(|flaw| !flaw.makes_file_unsafe() || is_live(&flaw.path));
         }
         flaw::mend_in_place(dir, &flaws)?;
+        drop(rocksdb_lock);
         let options = settings.db_options();
         let families = Cf::ALL.map(|cf| (cf.name(), settings.family_options(cf)));
         let db = DB::open_cf_with_opts(&options, dir, families).map_err(db_error("open its files", dir))?;
-        Ok(Db { db, options, dir: dir.to_owned(), reads_meta_copy: false, _mended_copy: None })
+        Ok(Db {
+            db,
+            options,
+            dir: dir.to_owned(),
+            reads_meta_copy: false,
+            _mended_copy: None,
+            _lock: Some(lock),
+        })
     }
 
     /// Whether the next [`Db::open`] and the recovery can write their files, if the disk has this much free space.
@@ -247,5 +261,23 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let db = Db::open(dir.path(), &DbSettings::small()).unwrap();
         assert!(!db.has_room_to_recover(0) && db.has_room_to_recover(1));
+    }
+
+    #[test]
+    fn a_second_writer_mends_no_file_of_the_first() {
+        let dir = tempfile::tempdir().unwrap();
+        let db = Db::open(dir.path(), &DbSettings::small()).unwrap();
+        let mut batch = db.batch(0);
+        batch.put(Cf::Pending, b"key", b"value");
+        db.write(batch, Durability::Synced).unwrap();
+        let log = log_files::write_ahead_logs(dir.path()).unwrap().pop().unwrap();
+        let mut bytes = std::fs::read(&log).unwrap();
+        bytes[20] ^= 1;
+        std::fs::write(&log, &bytes).unwrap();
+        assert!(!find_flaws(dir.path()).unwrap().is_empty());
+
+        let second = Db::open(dir.path(), &DbSettings::small());
+        assert!(matches!(second, Err(Error::Locked { .. })), "{second:?}");
+        assert_eq!(std::fs::read(&log).unwrap(), bytes);
     }
 }

@@ -47,8 +47,14 @@ impl Db {
             }
             opened => opened,
         }?;
-        let mut db =
-            Db { db, options, dir: dir.to_owned(), reads_meta_copy: false, _mended_copy: mended_copy };
+        let mut db = Db {
+            db,
+            options,
+            dir: dir.to_owned(),
+            reads_meta_copy: false,
+            _mended_copy: mended_copy,
+            _lock: None,
+        };
         let mut report = DamageReport::default();
         for flaw in flaws {
             match &flaw.kind {

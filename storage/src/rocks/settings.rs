@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use rocksdb::statistics::StatsLevel;
 use rocksdb::{
-    BlockBasedOptions, Cache, CompactionDecision, DBCompressionType, DBRecoveryMode, LogLevel, Options,
+    BlockBasedOptions, Cache, ChecksumType, CompactionDecision, DBCompressionType, DBRecoveryMode, LogLevel,
+    Options,
 };
 
 use super::column_family::Cf;
@@ -84,7 +85,9 @@ impl DbSettings {
         options.set_arena_block_size((self.memtable_bytes / 8).min(1 << 20));
         options.set_max_write_buffer_number(8);
         let mut table = BlockBasedOptions::default();
+        // `trailer.rs` computes the checksums of this format and type itself. A new default of RocksDB must not change them.
         table.set_format_version(6);
+        table.set_checksum_type(ChecksumType::XXH3);
         match cf {
             Cf::Log => {
                 options.set_compression_type(DBCompressionType::Zstd);
