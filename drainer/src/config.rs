@@ -63,6 +63,9 @@ binlog_cli::settings! {
             mysql_addr: String = text("HOST:PORT"),
             /// The next file begins when one has this size.
             mysql_file_size: binlog_types::ByteSize = text("SIZE").default("512MiB"),
+            /// The version of the GTID numbering. Give a second drainer that of the first, from its log. 0: that of the
+            /// directory, or the newest in a new one.
+            mysql_numbering: u32 = integer("VERSION").default("0"),
             /// Pass the tables in doubt up to this commit_ts. Copy it from the error message.
             accept_doubts_through: u64 = integer("TSO").default("0"),
         }

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use binlog_cli::HostPort;
+use binlog_sink::mysql_binlog::Numbering;
 use binlog_types::{ByteSize, CommitTs, TlsConfig};
 
 use crate::config::{Config, Syncer, TableName};
@@ -21,6 +22,7 @@ pub(crate) struct BinlogSettings {
     pub(crate) password: String,
     pub(crate) tls: TlsConfig,
     pub(crate) file_size: ByteSize,
+    pub(crate) numbering: Option<Numbering>,
     pub(crate) accepts_doubts_through: CommitTs,
     /// The settings that decide which groups the files have.
     pub(crate) selection: String,
@@ -61,12 +63,17 @@ impl BinlogSettings {
         if let Some((_, text)) = problems.iter().find(|(is_there, _)| *is_there) {
             return refuse(*text);
         }
+        let numbering = Numbering::new(config.mysql_numbering);
+        if numbering.is_none() && config.mysql_numbering != 0 {
+            return refuse(format!("-mysql-numbering must be from 0 to {}", Numbering::NEWEST));
+        }
         Ok(Some(BinlogSettings {
             addr,
             user: to.user.clone(),
             password,
             tls: to.security.clone(),
             file_size: config.mysql_file_size,
+            numbering,
             accepts_doubts_through: CommitTs::new(config.accept_doubts_through),
             selection: selection(&config.syncer),
         }))

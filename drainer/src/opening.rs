@@ -82,6 +82,7 @@ async fn binlog_options(context: &Context) -> Result<Option<Options>, Error> {
             captures,
             settings: format!("cluster {}{}", cluster.id, binlog.selection),
         },
+        numbering: binlog.numbering,
         definitions: Definitions::new(cluster.compares_bytes),
         recycle_bin: settings.recycle_bin.clone(),
         max_file_bytes: binlog.file_size.0,

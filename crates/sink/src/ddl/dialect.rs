@@ -5,6 +5,7 @@ use std::collections::HashSet;
 use binlog_database::DbKind;
 use binlog_types::Zone;
 
+use super::numbering::Numbering;
 use crate::warn_once::WarnOnce;
 
 /// What the destination supports.
@@ -24,6 +25,8 @@ pub(crate) struct Dialect {
     pub(crate) has_plain_zoned_columns: bool,
     /// See [`crate::SinkOptions::expects_repairs`].
     pub(crate) expects_repairs: bool,
+    /// Only MySQL's binlog may have another one than the newest.
+    pub(crate) numbering: Numbering,
 }
 
 impl Dialect {
@@ -36,6 +39,7 @@ impl Dialect {
             compares_bytes: false,
             has_plain_zoned_columns: false,
             expects_repairs: false,
+            numbering: Numbering::NEWEST,
         }
     }
 

@@ -13,6 +13,7 @@ mod expression;
 pub(crate) mod hidden_key;
 mod index_diff;
 mod innodb_limits;
+pub(crate) mod numbering;
 mod partition;
 mod planner;
 pub(crate) mod recycle_bin;

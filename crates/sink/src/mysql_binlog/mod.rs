@@ -20,6 +20,7 @@ use tokio::sync::watch;
 use self::rows::RowEvents;
 pub use self::state::Identity;
 use self::state::{DdlState, State};
+pub use crate::ddl::numbering::Numbering;
 use crate::ddl::recycle_bin::{BinContents, RecycleBin};
 pub use crate::ddl::shown::Definitions;
 use crate::ddl::{plan, split_statements};
@@ -32,6 +33,8 @@ use crate::warn_once::WarnOnce;
 pub struct Options {
     /// What decides the GTIDs.
     pub identity: Identity,
+    /// `None`: that of the directory, or the newest one in a new directory.
+    pub numbering: Option<Numbering>,
     /// The dialect.
     pub definitions: Definitions,
     /// Which dropped tables the replicas keep.
@@ -72,8 +75,11 @@ pub(crate) struct BinlogWriter {
 }
 
 impl BinlogWriter {
-    pub(crate) fn open(files: WriterOptions, options: Options) -> io::Result<Self> {
-        let (dir, state) = (files.dir.clone(), State::open(&files.dir, options.identity.clone())?);
+    pub(crate) fn open(files: WriterOptions, mut options: Options) -> io::Result<Self> {
+        let dir = files.dir.clone();
+        let state = State::open(&dir, options.identity.clone(), options.numbering)?;
+        let numbering = state.numbering();
+        options.definitions.0.numbering = numbering;
         let uuids = state.uuids();
         // Some clients read it as a signed number, and operators choose small ids for their own servers.
         let server_id = uuids[0].1.as_fields().0 >> 2 | 1 << 30;
@@ -87,7 +93,7 @@ impl BinlogWriter {
         let (ddl_states, transaction, rows, warnings) = Default::default();
         let mut writer =
             BinlogWriter { files, dir, options, state, uuids, ddl_states, transaction, rows, warnings };
-        tracing::info!(server_uuid = %writer.uuid_at(checkpoint), initial_commit_ts = %start, "opened MySQL's binlog");
+        tracing::info!(server_uuid = %writer.uuid_at(checkpoint), initial_commit_ts = %start, mysql_numbering = %numbering, "opened MySQL's binlog");
         writer.publish(checkpoint).map(|()| writer)
     }
 

@@ -10,9 +10,12 @@ use binlog_types::CommitTs;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
+use crate::ddl::numbering::Numbering;
+
 const FILE_NAME: &str = "tidb-bin.json";
-/// The version of this file, and of the numbering. Raise it if any event takes another number of GTIDs than before.
-const VERSION: u32 = 1;
+/// The version of this file. Version 1 has no `numbering`, and means the first one. A file keeps its version, so that the
+/// release which has made it can still open it.
+const VERSION: u32 = 2;
 
 /// All that two drainers must share to write the same GTIDs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,6 +41,8 @@ pub(super) struct DdlState {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct State {
     version: u32,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    numbering: Option<Numbering>,
     identity: Identity,
     /// From each commit_ts on, the stream lacks something, and has a new UUID.
     pub(super) breaks: BTreeSet<(CommitTs, String)>,
@@ -50,7 +55,8 @@ pub(super) struct State {
 
 impl State {
     /// Reads the state of a directory, or saves a new one. Later starts keep the first `start` and `captures`.
-    pub(super) fn open(dir: &Path, identity: Identity) -> io::Result<Self> {
+    /// `numbering` is the one that the operator asks for.
+    pub(super) fn open(dir: &Path, identity: Identity, numbering: Option<Numbering>) -> io::Result<Self> {
         let path = dir.join(FILE_NAME);
         let refuse = |why: String| Err(io::Error::other(format!("{}: {why}", path.display())));
         let state = match std::fs::read(&path) {
@@ -62,8 +68,13 @@ impl State {
                 return refuse("no pump is registered. Start the pumps first".to_owned());
             }
             Err(_) => {
-                let state =
-                    State { version: VERSION, checkpoint: identity.start, identity, ..State::default() };
+                let state = State {
+                    version: VERSION,
+                    numbering: Some(numbering.unwrap_or(Numbering::NEWEST)),
+                    checkpoint: identity.start,
+                    identity,
+                    ..State::default()
+                };
                 return state.save(dir).map(|()| state);
             }
             Ok(bytes) => Self::parse(&bytes).or_else(refuse)?,
@@ -74,13 +85,19 @@ impl State {
                 state.identity.settings, identity.settings
             ));
         }
+        if let Some(wanted) = numbering.filter(|wanted| *wanted != state.numbering()) {
+            return refuse(format!(
+                "the files have the GTID numbering {}, and -mysql-numbering is {wanted}. Remove that flag, or give the drainer new directories",
+                state.numbering()
+            ));
+        }
         Ok(state)
     }
 
     fn parse(bytes: &[u8]) -> Result<Self, String> {
         checksum::verify(bytes).map_err(|error| error.to_string())?;
         let state: State = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
-        if state.version == VERSION {
+        if state.version <= VERSION && state.numbering().is_known() {
             Ok(state)
         } else {
             Err("a later version of this program has written it".to_owned())
@@ -94,6 +111,10 @@ impl State {
         )
     }
 
+    pub(super) fn numbering(&self) -> Numbering {
+        self.numbering.unwrap_or(Numbering::FIRST)
+    }
+
     pub(super) fn start(&self) -> CommitTs {
         self.identity.start
     }
@@ -102,7 +123,7 @@ impl State {
     pub(super) fn uuids(&self) -> Vec<(CommitTs, Uuid)> {
         let Identity { start, captures, settings } = &self.identity;
         let first =
-            (CommitTs::ZERO, format!("{} {start} {} {settings}", self.version, *captures == Some(true)));
+            (CommitTs::ZERO, format!("{} {start} {} {settings}", self.numbering(), *captures == Some(true)));
         let mut hash = Sha256::new();
         let next = |(since, text): &(CommitTs, String)| {
             hash.update(format!("{since} {text}\n"));
@@ -129,5 +150,38 @@ mod tests {
             (state.synced.to_string().as_str(), state.ddl.recycle_bin.len()),
             ("tidb-bin.000002:197", 1)
         );
+    }
+
+    fn identity() -> Identity {
+        Identity { start: CommitTs::new(5), captures: Some(false), settings: "cluster 7".to_owned() }
+    }
+
+    fn frozen(version: u32) -> Vec<u8> {
+        let name = format!("formats/tidb-bin-{version}.json");
+        std::fs::read(binlog_testkit::fixtures::testdata_dir().join(name)).unwrap()
+    }
+
+    #[test]
+    fn version_2_names_its_numbering() {
+        let dir = tempfile::tempdir().unwrap();
+        let new = State::open(dir.path(), identity(), Numbering::new(2)).unwrap();
+        assert_eq!(State::parse(&frozen(2)).unwrap(), new);
+        assert_ne!(new.uuids()[0], State::parse(&frozen(1)).unwrap().uuids()[0]);
+
+        let later = String::from_utf8(frozen(2)).unwrap().replace("\"numbering\":2", "\"numbering\":99");
+        assert!(State::parse(later.as_bytes()).unwrap_err().contains("a later version"));
+    }
+
+    #[test]
+    fn a_new_directory_can_have_the_numbering_of_an_old_one() {
+        let old_dir = tempfile::tempdir().unwrap();
+        std::fs::write(old_dir.path().join(FILE_NAME), frozen(1)).unwrap();
+        let old = State::open(old_dir.path(), identity(), None).unwrap();
+        let new_dir = tempfile::tempdir().unwrap();
+        let new = State::open(new_dir.path(), identity(), Some(Numbering::FIRST)).unwrap();
+        assert_eq!((old.numbering(), old.uuids()[0]), (new.numbering(), new.uuids()[0]));
+
+        let refusal = State::open(old_dir.path(), identity(), Some(Numbering::NEWEST)).unwrap_err();
+        assert!(refusal.to_string().contains("the files have the GTID numbering 1"), "{refusal}");
     }
 }

@@ -104,3 +104,17 @@ async fn a_directory_keeps_its_uuid_and_its_numbering() -> Result<()> {
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_second_drainer_can_start_with_the_numbering_of_a_release() -> Result<()> {
+    let system = replayed(CAPTURE).await;
+    for folder in Folder::of_all_releases("mysql-binlog") {
+        let state: serde_json::Value =
+            serde_json::from_slice(&fs::read(folder.path("killed/tidb-bin.json"))?)?;
+        let flag = format!("-mysql-numbering={}", state["numbering"].as_u64().unwrap_or(1));
+        let mut server = server(&system)?;
+        server.start(&[FLAGS[0], &flag])?;
+        assert_eq!(numbering(&server)?, fs::read_to_string(folder.path("gtids.txt"))?);
+    }
+    Ok(())
+}

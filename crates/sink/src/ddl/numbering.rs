@@ -1,0 +1,37 @@
+//! The versions of the rule that gives each event of MySQL's binlog its GTIDs.
+//!
+//! A DDL takes one GTID for each planned statement. So a plan that gets more or fewer statements needs a new numbering,
+//! and the earlier ones must keep their plans. `testing/e2e/tests/it/released/mysql_binlog.rs` checks that.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// A version of the GTID numbering.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Numbering(u32);
+
+impl Numbering {
+    /// The numbering of the directories whose state file names none.
+    pub const FIRST: Self = Numbering(1);
+    /// Has the further steps with which some columns get TiDB's values when their type changes.
+    pub(crate) const MORE_CONVERSIONS: Self = Numbering(2);
+    /// The numbering of new directories.
+    pub const NEWEST: Self = Self::MORE_CONVERSIONS;
+
+    /// `None`: this program does not have that numbering.
+    pub fn new(number: u32) -> Option<Self> {
+        Some(Numbering(number)).filter(|numbering| numbering.is_known())
+    }
+
+    pub(crate) fn is_known(self) -> bool {
+        (Self::FIRST..=Self::NEWEST).contains(&self)
+    }
+}
+
+impl fmt::Display for Numbering {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
