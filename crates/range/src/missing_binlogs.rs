@@ -53,7 +53,7 @@ pub(crate) fn find_gap(
     Some(MissingBinlogs { error: Error::Gap(gap.clone()), gap })
 }
 
-/// Checks whether a pump that is not read may have binlogs of the range. `holder` knows the pump, and last saw it at `last_seen` (0: not
+/// Checks whether a pump that has left the cluster may have binlogs of the range. `holder` knows the pump, and last saw it at `last_seen` (0: not
 /// known). If that was before the range, the pump has none.
 pub(crate) fn find_unread_pump(
     holder: &str,
@@ -61,15 +61,19 @@ pub(crate) fn find_unread_pump(
     last_seen: Ts,
     range: Range,
 ) -> Option<MissingBinlogs> {
-    if last_seen <= range.after.ts() && last_seen != Ts::ZERO {
-        return None;
-    }
-    let (holder, gap) = (holder.to_owned(), Gap::new(range, format!("pump {pump} is not read")));
+    let may_have_some = last_seen > range.after.ts() || last_seen == Ts::ZERO;
+    may_have_some.then(|| unread_pump(holder, pump, last_seen, range))
+}
+
+/// The binlogs of a pump that is not read.
+pub(crate) fn unread_pump(holder: &str, pump: &NodeId, last_seen: Ts, range: Range) -> MissingBinlogs {
+    let holder = holder.to_owned();
+    let gap = Gap::new(range, format!("pump {pump} is not read"));
     let last_seen = if last_seen == Ts::ZERO { "an unknown time".to_owned() } else { local_time(last_seen) };
-    Some(MissingBinlogs {
+    MissingBinlogs {
         gap: SourceGap { holder: holder.clone(), gap },
         error: Error::StoreNotGiven { holder, pump: pump.clone(), last_seen },
-    })
+    }
 }
 
 /// Checks whether the range starts before any of the pumps received its first binlog. If so, earlier pumps may have had binlogs that are

@@ -12,6 +12,8 @@ use crate::error::Error;
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// The number of polls between two updates of the last-seen times in the store.
 const RENEW_EVERY: u32 = 30;
+/// How long the last poll may delay a stop.
+const LAST_POLL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Reads the registry every 10 seconds until the pump stops.
 pub(crate) async fn run(context: SharedContext) {
@@ -26,9 +28,13 @@ pub(crate) async fn run(context: SharedContext) {
             }
         }
         tokio::select! {
-            () = context.stop.cancelled() => return,
+            () = context.stop.cancelled() => break,
             () = tokio::time::sleep(POLL_INTERVAL) => {}
         }
+    }
+    // A pump may have joined since the last poll.
+    if !matches!(tokio::time::timeout(LAST_POLL_TIMEOUT, record_pumps(&context, false)).await, Ok(Ok(true))) {
+        tracing::debug!("cannot record the other pumps of the cluster before the stop");
     }
 }
 
@@ -39,7 +45,11 @@ async fn record_pumps(context: &SharedContext, renews_times: bool) -> Result<boo
         .list_readable(NodeKind::Pump)
         .await
         .map_err(Error::cluster("cannot list the pumps"))?;
-    let Ok(now) = context.time.now().await else { return Ok(false) };
+    let now = match context.stop.is_cancelled() {
+        true => context.time.stop_time().await,
+        false => context.time.now().await.ok(),
+    };
+    let Some(now) = now else { return Ok(false) };
     let (store, history) = (context.store.clone(), context.history.clone());
     let own_id = context.node.id().clone();
     let written = tokio::task::spawn_blocking(move || {
@@ -49,8 +59,11 @@ async fn record_pumps(context: &SharedContext, renews_times: bool) -> Result<boo
         for node in nodes {
             let is_known = pumps.iter().any(|(known, _)| *known == node.node_id);
             if node.state == NodeState::Offline && is_known {
-                changed |= renews_times;
-                pumps.mark_seen(node.node_id, Ts::new(u64::try_from(node.update_ts).unwrap_or(0)));
+                // Save this at once, because an operator may soon remove the entry.
+                let left_at = Ts::new(u64::try_from(node.update_ts).unwrap_or(0));
+                let is_news = pumps.iter().any(|(known, seen)| *known == node.node_id && seen < left_at);
+                changed |= renews_times || is_news;
+                pumps.mark_seen(node.node_id, left_at);
             } else if node.node_id != own_id && node.state != NodeState::Offline {
                 changed |= renews_times || !is_known;
                 pumps.mark_seen(node.node_id, now);

@@ -415,7 +415,8 @@ impl Pumps {
             return replicas::completeness(&self.replicas(), range);
         }
         let is_running = |id: &NodeId| self.running.iter().any(|pump| pump.member.id == *id);
-        let (stored, in_stores) = self.stores.completeness(range, is_running);
+        let is_offline = |id: &NodeId| self.offline.iter().any(|(pump, _)| pump == id);
+        let (stored, in_stores) = self.stores.completeness(range, |id| is_running(id) || is_offline(id));
         let (mut after, mut missing_binlogs) = (stored.after, Vec::new());
         for pump in &self.running {
             let holder = format!("pump {}", pump.member.id);

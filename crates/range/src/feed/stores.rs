@@ -23,7 +23,9 @@ use super::replicas::Replica;
 use super::store_dir::{StoreDir, find_archives};
 use crate::error::Error;
 use crate::holding::Holding;
-use crate::missing_binlogs::{CompletenessCheck, MissingBinlogs, find_gap, find_purged, find_unread_pump};
+use crate::missing_binlogs::{
+    CompletenessCheck, MissingBinlogs, find_gap, find_purged, find_unread_pump, unread_pump,
+};
 
 /// The stores of several pumps of one cluster. There may be none.
 #[derive(Debug, Default)]
@@ -173,18 +175,24 @@ impl Stores {
         self.holdings().map(|holding| holding.range.through).min().unwrap_or_default()
     }
 
-    /// Finds the binlogs of `range` that are missing in the stores. `is_running` says which pumps are read over the network.
+    /// Finds the binlogs of `range` that are missing in the stores. `is_elsewhere` says which pumps the caller checks
+    /// itself, because they run or the registry has them as offline.
     pub(super) fn completeness(
         &self,
         range: Range,
-        is_running: impl Fn(&NodeId) -> bool,
+        is_elsewhere: impl Fn(&NodeId) -> bool,
     ) -> CompletenessCheck {
         let mut after = range.after;
-        let unread_pumps =
-            pumps_without_store(&self.dirs).into_iter().filter(|(_, pump, _)| !is_running(pump));
-        let missing =
-            unread_pumps.filter_map(|(known_by, pump, seen)| find_unread_pump(&known_by, &pump, seen, range));
-        let mut missing_binlogs: Vec<MissingBinlogs> = missing.collect();
+        let mut missing_binlogs: Vec<MissingBinlogs> = Vec::new();
+        for UnreadPump { id, known_by, last_seen, has_left } in pumps_without_store(&self.dirs) {
+            if is_elsewhere(&id) {
+                continue;
+            }
+            missing_binlogs.extend(match has_left {
+                true => find_unread_pump(&known_by, &id, last_seen, range),
+                false => Some(unread_pump(&known_by, &id, last_seen, range)),
+            });
+        }
         for (dir, Holding { name: holder, gaps, .. }) in self.dirs.iter().zip(self.holdings()) {
             let (safe_point, watermark) = (dir.history.safe_point(), dir.store().watermark());
             if let Some(purged) = find_purged(&holder, range, safe_point) {
@@ -301,18 +309,39 @@ async fn run_blocking<T: Send + 'static>(
     tokio::task::spawn_blocking(work).await.unwrap_or(Err(Error::ReaderPanicked { position: CommitTs::ZERO }))
 }
 
-/// The pumps that one of the stores knows, but whose own store was not given: the store that knows the pump, the pump, and
-/// when it was last seen.
-fn pumps_without_store(dirs: &[StoreDir]) -> Vec<(String, NodeId, Ts)> {
-    let mut unread_pumps: Vec<(String, NodeId, Ts)> = Vec::new();
+/// A pump that one of the stores knows, but whose own store was not given.
+struct UnreadPump {
+    id: NodeId,
+    /// The name of a store that knows the pump.
+    known_by: String,
+    last_seen: Ts,
+    /// Whether a store has renewed its list after `last_seen`, and found the pump offline or missing. Otherwise the
+    /// pump may still run: a store renews its list only every five minutes.
+    has_left: bool,
+}
+
+fn pumps_without_store(dirs: &[StoreDir]) -> Vec<UnreadPump> {
+    let mut unread_pumps: Vec<UnreadPump> = Vec::new();
     for dir in dirs {
-        for (pump, seen) in dir.peers.iter() {
-            if dirs.iter().any(|other| other.store().node_id() == *pump) {
+        for (id, last_seen) in dir.peers.iter() {
+            if dirs.iter().any(|other| other.store().node_id() == *id) {
                 continue;
             }
-            match unread_pumps.iter_mut().find(|(_, known, _)| known == pump) {
-                Some((_, _, last)) => *last = seen.max(*last),
-                None => unread_pumps.push((dir.name(), pump.clone(), seen)),
+            let has_left = dir.peers_polled_at.ts() > last_seen;
+            match unread_pumps.iter_mut().find(|known| known.id == *id) {
+                Some(known) if (last_seen, has_left) > (known.last_seen, known.has_left) => {
+                    known.last_seen = last_seen;
+                    known.has_left = has_left;
+                }
+                Some(_) => {}
+                None => {
+                    unread_pumps.push(UnreadPump {
+                        id: id.clone(),
+                        known_by: dir.name(),
+                        last_seen,
+                        has_left,
+                    });
+                }
             }
         }
     }

@@ -26,6 +26,7 @@ mod imports;
 mod large_transactions;
 mod live_database;
 mod memory;
+mod missing_pump;
 mod monitoring;
 mod mysql_binlog;
 mod object_storage;
