@@ -14,6 +14,7 @@ use crate::{Error, TableFilter};
 const JOB_COLUMN_ID: i64 = 5;
 /// Values of [`JobStep::schema_state`].
 const DELETE_ONLY: i32 = 1;
+const WRITE_ONLY: i32 = 2;
 const DELETE_REORGANIZATION: i32 = 4;
 const PUBLIC: i64 = 5;
 /// The state of a job that has begun.
@@ -140,11 +141,16 @@ impl JobStep {
         let is_dropping = matches!(self.job_type, DROP_SCHEMA | DROP_TABLE | DROP_COLUMN | DROP_COLUMNS)
             && !self.has_ended()
             && (DELETE_ONLY..=DELETE_REORGANIZATION).contains(&self.schema_state);
+        // Since <https://github.com/pingcap/tidb/pull/56082>, a step before the drop makes the partition unreadable.
+        let hides_partition = self.job_type == job_type::DROP_TABLE_PARTITION
+            && !self.has_ended()
+            && self.schema_state == WRITE_ONLY;
         let is_selected = match self.table_name.as_str() {
             "" => selected.needs_database(&self.schema_name),
             table => selected.allows(&self.schema_name, table),
         };
-        is_selected && (is_dropping || self.is_cleaning_up() || self.has_truncated_partitions())
+        is_selected
+            && (is_dropping || hides_partition || self.is_cleaning_up() || self.has_truncated_partitions())
     }
 
     /// Whether statements may already see what the job does to the name, the columns or the rows of `table`.
@@ -221,4 +227,18 @@ pub fn with_finished_ts(job: &[u8], finished_ts: CommitTs) -> Result<Bytes, Erro
 
 fn json_error(source: serde_json::Error) -> Error {
     Error::Json { what: "DDL job".into(), source }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn drop_partition_hides_its_rows_from_its_first_step_on() {
+        let hides = |schema_state: i32| {
+            let job = json!({"id": 7, "type": 20, "state": 1, "schema_state": schema_state, "schema_name": "d", "table_name": "t"});
+            JobStep::parse(job.to_string().into()).unwrap().hides_data_of(&TableFilter::default())
+        };
+        assert_eq!([5, WRITE_ONLY, DELETE_ONLY].map(hides), [false, true, true]);
+    }
 }
