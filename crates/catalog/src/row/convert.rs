@@ -133,8 +133,23 @@ pub(crate) fn vector_text(bytes: &[u8]) -> Value {
     Value::Text(format!("[{}]", floats.collect::<Vec<_>>().join(",")).into())
 }
 
+/// The reverse of [`vector_text`].
+fn vector_of_text(text: &[u8]) -> Option<Bytes> {
+    let list = str::from_utf8(text).ok()?.strip_prefix('[')?.strip_suffix(']')?;
+    let numbers = list.split(',').map(str::trim).filter(|number| !number.is_empty());
+    let floats: Vec<f32> = numbers.map(|number| number.parse().ok()).collect::<Option<_>>()?;
+    let mut bytes = u32::try_from(floats.len()).ok()?.to_le_bytes().to_vec();
+    bytes.extend(floats.iter().flat_map(|float| float.to_le_bytes()));
+    Some(bytes.into())
+}
+
 /// Converts a value to the datum that TiDB writes for it.
 pub(crate) fn datum_of(value: &Value, ty: &ColumnType) -> Result<Datum, CodecError> {
+    if let (Value::Text(text), tp::VECTOR_FLOAT32) = (value, ty.tp) {
+        return vector_of_text(text)
+            .map(Datum::Vector)
+            .ok_or_else(|| CodecError::invalid("a text is no vector"));
+    }
     let fits = match value {
         Value::Null => true,
         Value::Int(_) => ty.is_integer() && !ty.is_unsigned(),

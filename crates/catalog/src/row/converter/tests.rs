@@ -98,3 +98,23 @@ proptest! {
         let _ = converter.convert(HANDLE, Some(row.clone().into()), Some(row.into()));
     }
 }
+
+/// `ADD COLUMN v VECTOR NOT NULL` gives the old rows `[]`.
+#[test]
+fn an_old_row_has_the_default_of_a_new_vector() {
+    let mut table = table();
+    table.columns[1].ty =
+        ColumnType { tp: crate::tp::VECTOR_FLOAT32, charset: "binary".into(), ..ColumnType::int() };
+    let one = Datum::Vector([1u32.to_le_bytes(), 1f32.to_le_bytes()].concat().into());
+    for default in ["[]", "[0,2.5]"] {
+        table.columns[1].origin_default = Some(default.into());
+        let converter = RowConverter::new(&table, None);
+        let converted = converter.convert(HANDLE, Some(vec![NO_COLUMNS].into()), stored(&[(2, one.clone())]));
+        let ChangeKind::Update { before, after } = decoded(&table, &converted.unwrap().unwrap().mutation)
+        else {
+            panic!("no update");
+        };
+        assert_eq!(before[1], Some(Value::Text(default.into())));
+        assert_eq!(after[1], Some(Value::Text("[1]".into())));
+    }
+}
