@@ -319,4 +319,20 @@ mod tests {
             ["DROP INDEX `ia`", "DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin COMMENT='it\\'s'"]
         );
     }
+
+    #[test]
+    fn a_vector_gets_no_default_that_only_tidb_can_compute() {
+        let clauses = alter("", 5, |t| {
+            let mut c = t.columns[1].clone();
+            (c.id, c.name, c.ty.tp) = (9, "v".into(), binlog_catalog::tp::VECTOR_FLOAT32);
+            c.default = Some(b"vec_from_text(_utf8mb4'[0,0]')".to_vec());
+            c.default_is_expr = true;
+            c.origin_default = Some(b"[0,0]".to_vec());
+            t.columns.push(c);
+        });
+        assert_eq!(
+            clauses,
+            ["ADD COLUMN `v` LONGTEXT NULL DEFAULT '[0,0]'", "CHANGE COLUMN `v` `v` LONGTEXT NULL"]
+        );
+    }
 }

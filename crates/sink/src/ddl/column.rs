@@ -140,6 +140,14 @@ fn default_text(
             ));
             return String::new();
         }
+        if column.ty.tp == tp::VECTOR_FLOAT32 && !dialect.is_tidb() {
+            warnings.report_omission(format!(
+                "{label}: column `{}` does not get its default, because {} lacks TiDB's functions for vectors",
+                column.name,
+                dialect.name()
+            ));
+            return String::new();
+        }
         if !dialect.has_expression_defaults() {
             warn_no_expression_default(dialect, column, label, warnings);
             return String::new();

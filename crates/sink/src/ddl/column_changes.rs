@@ -213,7 +213,10 @@ impl ColumnChanges<'_, '_> {
             column_definition(self.dialect, &renamed, self.label, fit, DefaultFor::NewRows, self.warnings);
         // Compare the source's character sets, too: both definitions may say utf8mb4 while the destination's column
         // still has the old character set.
-        old.ty.charset != new.ty.charset || before != self.definition(new, DefaultFor::NewRows)
+        let has_new_charset = old.ty.charset != new.ty.charset;
+        // The definitions leave this default out, but its change has always taken a GTID in MySQL's binlog.
+        let has_new_vector = new.ty.tp == tp::VECTOR_FLOAT32 && old.default != new.default;
+        has_new_charset || has_new_vector || before != self.definition(new, DefaultFor::NewRows)
     }
 
     fn definition(&mut self, column: &Column, default: DefaultFor) -> String {

@@ -33,7 +33,7 @@ pub(crate) fn plan(
     if dialect.kind == DbKind::TiDb
         && !ddl.early_index_drop
         && needs_original_text(&ddl.changes)
-        && !adds_current_time(ddl)
+        && !adds_computed_default(ddl)
         && !(dialect.expects_repairs && creates_without_text(ddl))
     {
         planner.plan_original_text();
@@ -63,16 +63,19 @@ fn creates_without_text(ddl: &Ddl) -> bool {
     matches!(ddl.job_type, job_type::RENAME_TABLE | job_type::RENAME_TABLES)
 }
 
-/// Whether the DDL gives existing rows the current time. Only the definition tells which time that was in the source.
-fn adds_current_time(ddl: &Ddl) -> bool {
+/// Whether the DDL gives existing rows the current time, or the result of an expression. Only the definition tells which
+/// value that was in the source: see `generateOriginDefaultValue` in
+/// <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/ddl/column.go>.
+fn adds_computed_default(ddl: &Ddl) -> bool {
     ddl.changes.iter().any(|change| {
         let SchemaChange::AlterTable { before, .. } = change else { return false };
         let is_new = |column: &Column| before.table.column(&column.name).is_none();
-        let is_now = |column: &Column| {
-            column.default.as_deref().is_some_and(|text| column.time_default(text).is_some())
+        let is_computed = |column: &Column| {
+            column.default_is_expr
+                || column.default.as_deref().is_some_and(|text| column.time_default(text).is_some())
         };
         matches!(ddl.job_type, job_type::ADD_COLUMN | job_type::ADD_COLUMNS | job_type::MULTI_SCHEMA_CHANGE)
-            && defined_columns(change).into_iter().any(|column| is_new(column) && is_now(column))
+            && defined_columns(change).into_iter().any(|column| is_new(column) && is_computed(column))
     })
 }
 

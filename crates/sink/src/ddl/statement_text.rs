@@ -322,4 +322,25 @@ mod tests {
         assert_eq!(statements[2].time_zone, None, "its literals are ours");
         assert_eq!(planned(CREATE_TABLES, "", changes[..1].to_vec()).len(), 1);
     }
+
+    #[test]
+    fn old_rows_get_the_value_that_an_expression_had_in_the_source() {
+        let before = table("t", "2020-01-01 00:00:00");
+        let mut after = binlog_catalog::Table::clone(&before.table);
+        after.columns.push(Column {
+            id: 9,
+            name: "c".into(),
+            offset: 2,
+            ty: ColumnType::varchar(20),
+            public: true,
+            default: Some(b"date_format(now(), '%Y')".to_vec()),
+            default_is_expr: true,
+            origin_default: Some(b"2024".to_vec()),
+            ..Column::default()
+        });
+        let after = TableRef { table: Arc::new(after), ..before.clone() };
+        let text = "ALTER TABLE t ADD c VARCHAR(20) DEFAULT (DATE_FORMAT(NOW(), '%Y'))";
+        let statements = planned(5, text, vec![SchemaChange::AlterTable { before, after }]);
+        assert!(statements[0].sql.ends_with("DEFAULT '2024'"), "{statements:?}");
+    }
 }
