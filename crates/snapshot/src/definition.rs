@@ -1,6 +1,8 @@
 //! Rewrites a CREATE TABLE statement to create the table's copy.
 
-use binlog_catalog::sql::{TokenKind, tokens};
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
+use binlog_catalog::sql::{Token, TokenKind, backtick, tokens};
 use binlog_catalog::{Ddl, SchemaChange};
 use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs};
 
@@ -18,7 +20,34 @@ pub fn copy_statement(create_table: &str, copy: &str) -> Option<String> {
     *last_part = last_part.strip_suffix(',').unwrap_or(last_part);
     let (parts, options) = lines.split_at_checked(end)?;
     let options = options.join("\n").replace("TTL_ENABLE='ON'", "TTL_ENABLE='OFF'");
-    Some(format!("CREATE TABLE {copy}{}\n{options}", parts.join("\n")))
+    let statement = format!("CREATE TABLE {copy}{}\n{options}", parts.join("\n"));
+    let keeps_name = tokens(copy).last().is_some_and(|last| last.text == name.text);
+    Some(if keeps_name { statement } else { with_own_check_names(&statement, copy) })
+}
+
+/// Gives the CHECK constraints of a copy names that depend on `copy`, its name. MySQL and TiDB want these names to be unique
+/// in a database: see `checkConstraintNamesNotExists` in <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/ddl/table.go>.
+pub fn with_own_check_names(create_table: &str, copy: &str) -> String {
+    /// A name has at most 64 characters, and the suffix takes nine.
+    const MAX_KEPT_CHARS: usize = 55;
+    let words: Vec<Token<'_>> = tokens(create_table).collect();
+    let mut text = create_table.to_owned();
+    for window in words.windows(3).rev() {
+        if let [constraint, name, check] = window
+            && constraint.is_word("constraint")
+            && check.is_word("check")
+            && let Some(old) = name.name()
+        {
+            let mut hasher = DefaultHasher::new();
+            (copy, &old).hash(&mut hasher);
+            let kept: String = old.chars().take(MAX_KEPT_CHARS).collect();
+            text.replace_range(
+                name.start..name.end(),
+                &backtick(&format!("{kept}_{:08x}", hasher.finish() as u32)),
+            );
+        }
+    }
+    text
 }
 
 /// Whether a line of SHOW CREATE TABLE defines a foreign key.
@@ -70,5 +99,17 @@ mod tests {
              ENGINE=InnoDB /*T![ttl] TTL=`at` + INTERVAL 1 DAY */ /*T![ttl] TTL_ENABLE='OFF' */"
         );
         assert_eq!(copy_statement("CREATE VIEW `a` AS SELECT 1", "`b`"), None);
+    }
+
+    #[test]
+    fn a_copy_beside_its_table_has_other_names_for_its_checks() {
+        let created = "CREATE TABLE `t` (\n  `a` int,\n  CONSTRAINT `positive` CHECK ((`a` > 0))\n)";
+        let name = |copy: &str| {
+            let text = copy_statement(created, copy).unwrap();
+            tokens(&text).skip_while(|word| !word.is_word("constraint")).nth(1).unwrap().name().unwrap()
+        };
+        assert_eq!(name("`other`.`t`"), "positive");
+        assert!(name("`d`.`t_copy`").starts_with("positive_"));
+        assert_ne!(name("`d`.`t_copy`"), name("`d`.`t_second`"));
     }
 }

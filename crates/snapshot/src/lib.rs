@@ -28,7 +28,7 @@ mod text_rows;
 
 pub use compare::{Comparison, Side};
 pub use copy::{CopyTarget, CopyWriter, copy_names};
-pub use definition::{copy_statement, ddl_of, next_auto_increment};
+pub use definition::{copy_statement, ddl_of, next_auto_increment, with_own_check_names};
 pub use dump::{BackedUpTable, BackupDirectory, Dump, FileChecksum};
 pub use error::Error;
 pub use fill::Fill;

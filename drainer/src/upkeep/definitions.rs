@@ -4,7 +4,9 @@ use binlog_catalog::{Ddl, Event, SchemaChange, Table, TableKind, TableRef};
 use binlog_database::Session;
 use binlog_database::names::{backtick, mysql_table};
 use binlog_sink::Sink;
-use binlog_snapshot::{SnapshotReader, TablePair, copy_statement, ddl_of, next_auto_increment};
+use binlog_snapshot::{
+    SnapshotReader, TablePair, copy_statement, ddl_of, next_auto_increment, with_own_check_names,
+};
 use binlog_types::CommitTs;
 
 use super::access::Access;
@@ -80,6 +82,7 @@ pub(super) async fn create_copy(
     let text = reader.create_table_statement(&source.database, &source.table).await?;
     let text = copy_statement(&text, &backtick(&source.table))
         .ok_or_else(|| Failure::Lasting(format!("cannot read this definition: {text}")))?;
+    let text = with_own_check_names(&text, &copy.table);
     // A default may name a sequence, so the other routes count, too.
     let mut routes = access.context.settings.routes.pairs();
     routes.retain(|(from, _)| *from != source.key());
