@@ -71,7 +71,8 @@ async fn write_backup(settings: &BackupSettings, clock: &ClockHandle) -> Result<
     let (started, started_millis) = (Instant::now(), clock.unix_millis());
     BackupDirectory::check_name(&settings.directory)?;
     let mut reader = SnapshotReader::connect(&settings.live).await?;
-    let _kept_versions = KeptVersions::of(&mut reader, &settings.range.cluster.tls).await;
+    let cluster = &settings.range.cluster;
+    let _kept_versions = KeptVersions::of(&mut reader, &cluster.pd_urls, &cluster.tls).await;
     match settings.range.bounds.through {
         None => reader.read_now().await?,
         Some(moment) => {

@@ -21,17 +21,22 @@ pub struct KeptVersions {
 }
 
 impl KeptVersions {
-    /// Asks the PD of the server's cluster to keep old versions. If this fails, logs a warning.
-    pub async fn of(reader: &mut SnapshotReader, tls: &TlsConfig) -> Self {
+    /// Asks the PD of the server's cluster to keep old versions. If the server does not name its PD to this account,
+    /// asks the one at `pd_urls`. If that fails, too, logs a warning.
+    pub async fn of(reader: &mut SnapshotReader, pd_urls: &[String], tls: &TlsConfig) -> Self {
         if !reader.is_tidb() {
             return KeptVersions { renewal: None };
         }
-        let urls = reader.pd_addresses().await.into_iter().map(|host| format!("{}://{host}", tls.scheme()));
-        let renewal = Self::keep(&urls.collect::<Vec<_>>(), tls).await;
+        let hosts = reader.pd_addresses().await;
+        let own_urls: Vec<String> = hosts.iter().map(|host| format!("{}://{host}", tls.scheme())).collect();
+        let renewal = match Self::keep(&own_urls, tls).await {
+            None => Self::keep(pd_urls, tls).await,
+            renewal => renewal,
+        };
         if renewal.is_none() {
             tracing::warn!(
                 "cannot ask PD to keep old versions of rows. If reading takes longer than tidb_gc_life_time (usually 10 minutes), it fails. \
-                 `binlogctl hold` prevents this"
+                 Grant the account PROCESS so that TiDB names its PD, or give a restore -from pd://HOST:PORT. `binlogctl hold` prevents it, too"
             );
         }
         KeptVersions { renewal }

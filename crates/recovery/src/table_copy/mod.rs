@@ -51,7 +51,8 @@ pub async fn copy_tables(
 async fn copy(settings: &TableCopySettings, log: &mut ActionLog) -> Result<TableCopyReport, Error> {
     let started = Instant::now();
     let mut reader = SnapshotReader::connect(&settings.live).await?;
-    let _kept_versions = KeptVersions::of(&mut reader, &settings.range.cluster.tls).await;
+    let cluster = &settings.range.cluster;
+    let _kept_versions = KeptVersions::of(&mut reader, &cluster.pd_urls, &cluster.tls).await;
     let mut later_changes = None;
     let moment = settings.range.bounds.through;
     let snapshot = match moment {

@@ -262,3 +262,22 @@ async fn long_rows_are_copied_and_gaps_are_reported() {
     let refused = restore_early(&long, &["-allow-gaps"]).unwrap_err();
     assert!(refused.contains("created after 2020-09-13"), "{refused}");
 }
+
+/// Without the privilege PROCESS, TiDB does not name its PD.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_pd_of_from_keeps_the_old_versions() {
+    let system = replayed("seed").await;
+    let present = point("seed", "before_drop");
+    let live = live_server(&system, present, &[TidbSnapshots::VERSION]);
+    let port = TidbSnapshots { moments: &[(present, &live)], present, safe_point: Ts::ZERO }.serve().unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    let flags = [
+        format!("-live=mysql://reader@127.0.0.1:{port}"),
+        format!("-before={}", present.next()),
+        "-db=test234".to_owned(),
+        format!("-into={}", into_file(&folder.path().join("copy.db"))),
+    ];
+    let (_, log) = output_of(system.reparo(Some("restore"), &flags).unwrap()).unwrap();
+    let holds = system.cluster.service_safe_points();
+    assert!(holds.keys().any(|service| service.starts_with("reparo-")), "{holds:?}\n{log}");
+}
