@@ -29,10 +29,16 @@ pub(crate) async fn check_source(captures: bool, store: &Store, registry: &Regis
         registry.list_readable(NodeKind::Pump).await.map_err(Error::cluster("cannot list the pumps"))?;
     let is_other_kind = |pump: &&NodeStatus| pump.state != NodeState::Offline && pump.captures() != captures;
     if let Some(NodeStatus { node_id, .. }) = pumps.iter().find(is_other_kind) {
-        let source = if captures { "receives binlogs from TiDB" } else { "captures from TiKV" };
-        return Err(Error::MixedSources(format!(
-            "pump {node_id} {source}: stop it, and then run: binlogctl update-pump -node-id {node_id} -state offline"
-        )));
+        let take_offline = format!("binlogctl update-pump -node-id {node_id} -state offline");
+        return Err(Error::MixedSources(if captures {
+            format!("pump {node_id} receives binlogs from TiDB: stop it, and then run: {take_offline}")
+        } else {
+            format!(
+                "pump {node_id} captures from TiKV, so the cluster no longer needs this pump. Move its data directory to a safe \
+                 place, and remove it from whatever starts it, such as TiUP's topology. Only if you want to return to binlogs, \
+                 stop that other pump, and run: {take_offline}"
+            )
+        }));
     }
     if captures {
         let servers =
