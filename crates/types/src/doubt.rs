@@ -29,6 +29,12 @@ pub enum DoubtCause {
     MissingRows,
     /// A comparison has found a difference.
     Differs,
+    /// The destination has converted a column to a new type by its own rules, which may differ from TiDB's.
+    Conversion,
+    /// An exchange has put rows into a partition where their values do not belong.
+    MisplacedRows,
+    /// The destination has refused to create a view.
+    View,
     /// Any other cause, such as one that only a later version knows.
     #[serde(other)]
     Other,

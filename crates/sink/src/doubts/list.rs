@@ -2,6 +2,8 @@
 //!
 //! After a crash, a run sees some DDLs again. So each entry knows the last DDL that it has followed.
 
+use std::collections::VecDeque;
+
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Ddl, SchemaChange, TableKind, TableRef, doubt_about};
 use binlog_types::{CommitTs, Doubt, DoubtCause};
@@ -12,9 +14,24 @@ pub(super) const MAX_ENTRIES: usize = 5000;
 /// How long a dropped table keeps its doubts, in case FLASHBACK brings it back.
 const KEEP_DROPPED_MILLIS: u64 = 30 * 24 * 3600 * 1000;
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// How many repeated doubts to remember. Only those ahead of the last applied DDL matter.
+const MAX_REPEATS: usize = 1000;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(transparent)]
-pub(super) struct List(Vec<Entry>);
+pub(super) struct List {
+    entries: Vec<Entry>,
+    /// The doubts that said nothing new. A DDL before them may still take the known doubt away from their table's name.
+    /// A run after a crash finds them again, so they are not saved.
+    #[serde(skip)]
+    repeats: VecDeque<Entry>,
+}
+
+impl PartialEq for List {
+    fn eq(&self, other: &Self) -> bool {
+        self.entries == other.entries
+    }
+}
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Entry {
@@ -28,6 +45,11 @@ struct Entry {
 }
 
 impl Entry {
+    /// Whether the entry puts an existing table in doubt now.
+    fn is_current(&self) -> bool {
+        self.dropped_table.is_none() && self.doubt.after_job.is_none()
+    }
+
     fn is_about(&self, table: &TableRef) -> bool {
         let is_same = |a: &str, b: &str| a.to_lowercase() == b.to_lowercase();
         self.dropped_table.is_none()
@@ -85,7 +107,7 @@ impl Entry {
 
 impl List {
     pub(super) fn add(&mut self, doubt: Doubt) {
-        let doubt = match self.0.len() {
+        let doubt = match self.entries.len() {
             ..MAX_ENTRIES => doubt,
             _ => Doubt::about_all(
                 doubt.since,
@@ -94,24 +116,29 @@ impl List {
             ),
         };
         let entry = Entry { followed_through: doubt.since, dropped_table: None, doubt };
-        let text = entry.doubt.after_job.is_none().then(|| entry.doubt.to_string());
-        if self.insert(entry)
-            && let Some(text) = text
-        {
-            tracing::warn!("a table is in doubt: {text}");
-        }
+        self.add_entry(entry);
     }
 
-    /// Returns whether the entry says something new.
-    fn insert(&mut self, entry: Entry) -> bool {
-        let is_new = !self.0.iter().any(|known| known.says_the_same(&entry));
-        self.0.extend(is_new.then_some(entry));
-        is_new
+    /// Of two entries that say the same, the list keeps the earlier one.
+    fn add_entry(&mut self, mut entry: Entry) {
+        let Some(known) = self.entries.iter_mut().find(|known| known.says_the_same(&entry)) else {
+            if entry.is_current() {
+                tracing::warn!("a table is in doubt: {}", entry.doubt);
+            }
+            return self.entries.push(entry);
+        };
+        if entry.followed_through < known.doubt.since {
+            std::mem::swap(known, &mut entry);
+        }
+        if self.repeats.len() == MAX_REPEATS {
+            self.repeats.pop_front();
+        }
+        self.repeats.push_back(entry);
     }
 
     pub(super) fn follow(&mut self, ddl: &Ddl) {
         let mut changed = Vec::new();
-        self.0.retain(|entry| {
+        self.entries.retain(|entry| {
             let age = ddl.commit_ts.ts().physical().saturating_sub(entry.followed_through.ts().physical());
             let after = (entry.followed_through < ddl.commit_ts).then(|| entry.after(ddl)).flatten();
             let stays = after.is_none() && (entry.dropped_table.is_none() || age < KEEP_DROPPED_MILLIS);
@@ -119,7 +146,14 @@ impl List {
             stays
         });
         for entry in changed {
-            self.insert(entry);
+            if !self.entries.iter().any(|known| known.says_the_same(&entry)) {
+                self.entries.push(entry);
+            }
+        }
+        for repeat in std::mem::take(&mut self.repeats) {
+            if repeat.doubt.since >= ddl.commit_ts {
+                self.add_entry(repeat);
+            }
         }
         // The table filter turns a rename from a name that it excludes into a creation.
         for change in &ddl.changes {
@@ -135,20 +169,19 @@ impl List {
     }
 
     pub(super) fn current(&self) -> Vec<Doubt> {
-        let entries =
-            self.0.iter().filter(|entry| entry.dropped_table.is_none() && entry.doubt.after_job.is_none());
+        let entries = self.entries.iter().filter(|entry| entry.is_current());
         let mut doubts: Vec<Doubt> = entries.map(|entry| entry.doubt.clone()).collect();
         doubts.sort_by(|a, b| (&a.database, &a.table, a.since).cmp(&(&b.database, &b.table, b.since)));
         doubts
     }
 
     pub(super) fn remove(&mut self, name: &str, ends: impl Fn(&Doubt) -> bool) -> bool {
-        let before = self.0.len();
-        self.0.retain(|entry| {
+        let before = self.entries.len();
+        self.entries.retain(|entry| {
             entry.dropped_table.is_some()
                 || entry.doubt.name().to_lowercase() != name.to_lowercase()
                 || !ends(&entry.doubt)
         });
-        self.0.len() < before
+        self.entries.len() < before
     }
 }

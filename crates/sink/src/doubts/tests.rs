@@ -138,3 +138,16 @@ fn a_doubt_that_comes_again_during_a_comparison_stays() {
     doubts.settle("d.t", CommitTs::new(30), |_| true);
     assert_eq!(doubts.list(), []);
 }
+
+/// The sink learns of a doubt when it gets its cause, which may be before it has applied earlier DDLs.
+#[test]
+fn a_doubt_about_a_later_table_with_the_same_name_is_not_lost() {
+    let earlier = doubt("a", DoubtCause::Import);
+    let later = Doubt::new(("d", "a"), CommitTs::new(30), DoubtCause::Import, "why");
+    for order in [[&earlier, &later], [&later, &earlier]] {
+        let doubts = Doubts::default();
+        order.into_iter().for_each(|doubt| doubts.add(doubt.clone()));
+        doubts.follow(&ddl(20, vec![rename(1, "a", "b")]));
+        assert_eq!(names(&doubts), ["d.a", "d.b"]);
+    }
+}
