@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use binlog_proto::store::{ObjectKind, SchemaObject};
-use binlog_types::{JobId, SchemaVersion, TableId};
+use binlog_types::{SchemaVersion, TableId};
 
 use super::SchemaHistory;
 use crate::history::EarlyJob;
 use crate::meta::{Job, job_in_effect, job_type, parse_table};
+use crate::row::PartitionLoss;
 use crate::{Error, Table};
 
 impl SchemaHistory {
@@ -46,22 +47,26 @@ impl SchemaHistory {
         Some(early.map_or(table, |early| Arc::clone(&early.table)))
     }
 
-    /// The kind of the job that has taken partitions with their rows from `source`, on its way to `target`.
-    pub(crate) fn partition_loss(&self, source: &Table, target: &Table) -> Option<u8> {
+    /// Whether statements have seen the result of a job before its last step.
+    pub(crate) fn took_effect_early(&self, job: &Job, table: TableId) -> bool {
+        // Pumps of earlier versions store no marks.
+        job.job_type == job_type::DROP_TABLE_PARTITION
+            || self.early_job(table, job.version).is_some_and(|early| early.job.id == job.id)
+    }
+
+    /// The partitions that a table has lost by the job that has made this version of it.
+    pub(crate) fn partition_loss(&self, table: &Table) -> Option<PartitionLoss> {
         use job_type::{DROP_TABLE_PARTITION, EXCHANGE_TABLE_PARTITION, TRUNCATE_TABLE_PARTITION};
-        if !source.partitioned || source.version >= target.version {
-            return None;
-        }
-        let early = self.early_jobs.get(&source.id).into_iter().flatten().map(|early| &early.job);
-        let ended = self.jobs.values().filter(|job| {
-            // A writer may have seen the job's result before its end.
-            let seen = self.early_job(source.id, source.version).map(|early| JobId(early.job.id));
-            job.remaining_tables().any(|id| id == source.id) && seen != Some(JobId(job.id))
-        });
-        let between =
-            early.chain(ended).filter(|job| source.version < job.version && job.version <= target.version);
-        between.map(|job| job.job_type).find(|kind| {
-            matches!(*kind, DROP_TABLE_PARTITION | TRUNCATE_TABLE_PARTITION | EXCHANGE_TABLE_PARTITION)
-        })
+        let early = self.early_jobs.get(&table.id).into_iter().flatten().map(|early| &early.job);
+        let job = early.chain(self.jobs.values()).find(|job| {
+            job.version == table.version
+                && matches!(
+                    job.job_type,
+                    DROP_TABLE_PARTITION | TRUNCATE_TABLE_PARTITION | EXCHANGE_TABLE_PARTITION
+                )
+                && job.remaining_tables().any(|id| id == table.id)
+        })?;
+        let before = self.table_before(table.id, job.version).map(|(_, before)| before);
+        Some(PartitionLoss::new(Arc::clone(job), before.as_deref(), table))
     }
 }

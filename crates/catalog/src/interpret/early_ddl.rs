@@ -56,7 +56,7 @@ impl Interpreter {
                 let Some(table) = self.current_table(commit_ts, id, version)? else { continue };
                 if self.selection.includes(&table) && self.decide(&early.job, &table, commit_ts) {
                     let ddl = self.move_ddl(&early, table, start_ts, commit_ts);
-                    self.partition_writes.follow(&ddl);
+                    self.check_writes_during(&early.job, &ddl);
                     return Ok(Some(ddl));
                 }
             }

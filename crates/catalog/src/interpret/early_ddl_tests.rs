@@ -10,6 +10,8 @@ use crate::{ChangeKind, ColumnType, Row, SchemaChange, Table, TableBuilder, Valu
 
 /// The job that takes effect at version 3, and ends at version 5 with the timestamp 50.
 const JOB: i64 = 101;
+/// When it began.
+const BEGAN: u64 = 27;
 
 /// Table 10 with a `partition` clause, as it is at a version whose step began at `version * 10 - 2`.
 fn partitioned(version: i64, partition: serde_json::Value) -> Table {
@@ -26,7 +28,8 @@ fn ranges(version: i64, expression: &str, partitions: &[(i64, &str)]) -> Table {
 }
 
 fn mark(kind: u8, table: &Table) -> SchemaObject {
-    let step = JobStep::parse(job_json(&spec(JOB, kind, 10, 0, None)).into()).unwrap();
+    let step = JobStep::parse(job_json(&JobSpec { start_ts: BEGAN, ..spec(JOB, kind, 10, 0, None) }).into())
+        .unwrap();
     step.mark_in_effect(SchemaVersion(3), &table.json).unwrap()
 }
 
@@ -34,7 +37,7 @@ fn mark(kind: u8, table: &Table) -> SchemaObject {
 fn during(kind: u8, before: &Table, after: &Table) -> Interpreter {
     let mut objects = vec![database(), mark(kind, after)];
     objects.extend(job_with_json(&spec(100, job_type::CREATE_TABLE, 10, 2, Some(before))));
-    objects.extend(job_with_json(&spec(JOB, kind, 10, 5, Some(after))));
+    objects.extend(job_with_json(&JobSpec { start_ts: BEGAN, ..spec(JOB, kind, 10, 5, Some(after)) }));
     let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(1)));
     interpreter.add_schema_objects(objects, SchemaVersion(5)).unwrap();
     interpreter.move_ddls_early(CommitTs::new(1));
@@ -67,6 +70,10 @@ fn doubts(interpreter: &mut Interpreter) -> Vec<(String, DoubtCause, Option<JobI
     interpreter.take_remarks().doubts.into_iter().map(|d| (d.name(), d.cause, d.after_job)).collect()
 }
 
+fn in_doubt() -> Vec<(String, DoubtCause, Option<JobId>)> {
+    vec![("d.t".into(), DoubtCause::DdlUnderWrites, None)]
+}
+
 #[test]
 fn a_partition_is_dropped_before_the_rows_that_the_next_one_takes() {
     let mut interpreter = during_drop_partition("`id`");
@@ -79,7 +86,7 @@ fn a_partition_is_dropped_before_the_rows_that_the_next_one_takes() {
 
     assert!(matches!(interpret(&mut interpreter, 50, &ddl(JOB)).unwrap(), Interpreted::Skipped(_)));
     assert!(!interpreter.is_inside_ddl(CommitTs::new(50)));
-    assert_eq!((interpreter.schema_version(), doubts(&mut interpreter)), (SchemaVersion(5), vec![]));
+    assert_eq!((interpreter.schema_version(), doubts(&mut interpreter)), (SchemaVersion(5), in_doubt()));
 }
 
 #[test]
@@ -93,6 +100,36 @@ fn a_late_commit_into_the_dropped_partition_leaves_nothing() {
     assert_eq!(changes(&mut interpreter, 33, &insert(2, 100)), [ChangeKind::Insert(row(100, "a"))]);
     assert_eq!(changes(&mut interpreter, 34, &update(5, 200)), [ChangeKind::Insert(row(200, "b"))]);
     assert_eq!(changes(&mut interpreter, 35, &update(100, 5)), [ChangeKind::Delete(row(100, "a"))]);
+    assert_eq!(doubts(&mut interpreter), in_doubt());
+}
+
+/// A transaction that was open across the DDL states its old version, although it has seen the new partitions.
+#[test]
+fn a_row_that_commits_after_the_job_stays_whatever_its_version() {
+    let mut interpreter = during_drop_partition("`id`");
+    assert!(matches!(event(&mut interpreter, 49, &ddl(JOB)), Event::Ddl(_)));
+    assert_eq!(changes(&mut interpreter, 51, &insert(2, 5)), [ChangeKind::Insert(row(5, "a"))]);
+    assert_eq!(doubts(&mut interpreter), []);
+}
+
+#[test]
+fn only_a_row_in_the_dropped_range_during_the_job_makes_a_doubt() {
+    for (commit_ts, id, expected) in [(BEGAN, 5, vec![]), (31, 100, vec![]), (31, 5, in_doubt())] {
+        let mut interpreter = during_drop_partition("`id`");
+        assert_eq!(changes(&mut interpreter, commit_ts, &insert(2, id)).len(), 1);
+        event(&mut interpreter, 49, &ddl(JOB));
+        assert_eq!(changes(&mut interpreter, 50, &insert(2, 101)).len(), 1);
+        assert_eq!(doubts(&mut interpreter), expected, "row {id} at {commit_ts}");
+    }
+}
+
+#[test]
+fn a_row_that_no_partition_takes_any_more_is_certainly_lost() {
+    let before = ranges(2, "`id`", &[(11, "100"), (12, "200")]);
+    let mut interpreter = during(job_type::DROP_TABLE_PARTITION, &before, &ranges(5, "`id`", &[(11, "100")]));
+    changes(&mut interpreter, 31, &insert(2, 150));
+    event(&mut interpreter, 49, &ddl(JOB));
+    assert_eq!(changes(&mut interpreter, 50, &insert(5, 151)), []);
     assert_eq!(doubts(&mut interpreter), []);
 }
 
@@ -114,7 +151,7 @@ fn a_late_commit_whose_partition_is_unknown_puts_the_table_in_doubt() {
     let mut interpreter = during_drop_partition("`id` DIV 2");
     moved(&mut interpreter, 31, &insert(3, 2));
     changes(&mut interpreter, 31, &insert(3, 2));
-    assert_eq!(doubts(&mut interpreter), []);
+    assert_eq!(doubts(&mut interpreter), in_doubt());
     assert_eq!(changes(&mut interpreter, 32, &insert(2, 1)).len(), 1);
     assert_eq!(doubts(&mut interpreter), [("d.t".into(), DoubtCause::DdlUnderWrites, None)]);
 }

@@ -153,7 +153,6 @@ impl Interpreter {
         if let Some(ddl) = self.ddl_before_rows(start_ts, commit_ts, schema_version, ids)? {
             return Ok(InterpretedLarge::EarlyIndexDrop(ddl));
         }
-        self.partition_writes.forget_new_rows();
         let changes = tables.iter().map(|rows| rows.count[SEQUENCE]).sum();
         let tables = tables.into_iter();
         let (open, decoded) = (None, 0);
@@ -199,8 +198,8 @@ impl Interpreter {
                 _ => open.plan.delete(&row),
             }
             .map_err(|e| wrap(&open.table, e))?;
-            changes
-                .extend(open.plan.remains_of(kind).map(|kind| RowChange { table: open.table.clone(), kind }));
+            let kind = self.without_lost_rows(&open.table, &open.plan, commit_ts, kind);
+            changes.extend(kind.map(|kind| RowChange { table: open.table.clone(), kind }));
             (open.remaining, open.at, large.decoded) = (open.remaining - 1, open.at + 1, large.decoded + 1);
         }
         let chunk = Chunk { before, through: (large.decoded < large.changes).then_some(large.decoded) };

@@ -10,7 +10,6 @@ mod ddl;
 mod early_ddl;
 mod early_index_drop;
 mod large;
-mod lost_rows;
 mod mutation;
 mod notices;
 mod omitted;
@@ -18,6 +17,7 @@ mod partial_history;
 mod partition_writes;
 mod payload;
 mod plans;
+mod recent_writes;
 mod remarks;
 mod rows;
 mod session_names;
@@ -34,8 +34,8 @@ use crate::ddl_text::is_setval;
 use crate::meta::{Job, Notice, job_type};
 use crate::{Chunk, Ddl, Error, Event, SchemaHistory, TableRef, Transaction};
 use ahead::DecodedAhead;
-use partition_writes::PartitionWrites;
 use plans::Plans;
+use recent_writes::PartitionWrites;
 use state::{RemovedTable, State};
 use table_selection::TableSelection;
 
@@ -141,6 +141,8 @@ pub struct Interpreter {
     early: EarlyDdls,
     partition_writes: PartitionWrites,
     remarks: Remarks,
+    /// How many of its doubts came before the last DDL.
+    doubts_before_ddl: usize,
     omitted: Omitted,
 }
 
@@ -163,6 +165,7 @@ impl Interpreter {
             early: EarlyDdls::default(),
             partition_writes: PartitionWrites::default(),
             remarks: Remarks::default(),
+            doubts_before_ddl: 0,
             omitted: Omitted::default(),
             ahead: DecodedAhead::default(),
         }
@@ -246,8 +249,7 @@ impl Interpreter {
         if let Some(ddl) = self.ddl_before_rows(start_ts, commit_ts, schema_version, tables)? {
             return Ok(Interpreted::EarlyIndexDrop(ddl));
         }
-        let mut changes = self.row_changes(commit_ts, &value, decoded)?;
-        self.drop_changes_of_lost_rows(commit_ts, &mut changes);
+        let changes = self.row_changes(commit_ts, &value, decoded)?;
         Ok(Interpreted::Event(Event::Transaction(Transaction {
             start_ts,
             commit_ts,
@@ -335,6 +337,7 @@ impl Interpreter {
         let mut changes = ddl::apply(state, &self.history, &job, |table| self.selection.includes(table))
             .map_err(|why| Error::Schema(format!("record with commit_ts {commit_ts}: {why}")))?;
         self.ddl_applied = true;
+        self.doubts_before_ddl = self.remarks.doubts.len();
         self.repeatable_jobs.extend(job_type::has_two_positions(job.job_type).then_some(id));
         self.forget_old_versions();
         if self.has_moved(&job) {
@@ -372,8 +375,7 @@ impl Interpreter {
         if let Some(text) = self.state.as_ref().and_then(|state| session_names::qualified_text(&ddl, state)) {
             ddl.query = text;
         }
-        self.partition_writes.follow(&ddl);
-        self.doubt_doubled_rows(&job, &ddl);
+        self.check_writes_during(&job, &ddl);
         Ok(Interpreted::Event(Event::Ddl(ddl)))
     }
 

@@ -12,6 +12,7 @@ const IMPORTED: &str = "the source has imported rows as files, which no binlog h
 impl Interpreter {
     /// Returns the remarks about the selected tables since the last call.
     pub fn take_remarks(&mut self) -> Remarks {
+        self.doubts_before_ddl = 0;
         std::mem::take(&mut self.remarks)
     }
 
@@ -20,10 +21,17 @@ impl Interpreter {
         self.selection.includes(table)
     }
 
-    /// Adds a doubt, unless the last one says the same. A caller may never take them.
+    /// Adds a doubt, unless a recent one says the same. A caller may never take them.
     pub(super) fn doubt(&mut self, doubt: Doubt) {
-        let is_same = |known: &Doubt| (known.name(), known.cause) == (doubt.name(), doubt.cause);
-        if !self.remarks.doubts.last().is_some_and(is_same) {
+        const RECENT: usize = 8;
+        let is_same = |known: &Doubt| {
+            known.cause == doubt.cause
+                && known.after_job == doubt.after_job
+                && (&known.database, &known.table) == (&doubt.database, &doubt.table)
+        };
+        // Before the last DDL, the name may have meant another table.
+        let since_ddl = self.remarks.doubts.get(self.doubts_before_ddl..).unwrap_or_default();
+        if !since_ddl.iter().rev().take(RECENT).any(is_same) {
             self.remarks.doubts.push(doubt);
         }
     }

@@ -1,78 +1,184 @@
-//! Handles binlogs that mislead while a DDL changes partitions.
+//! Handles the rows that are written while a DDL changes partitions. A binlog does not name the partition of a row.
 //!
-//! - A statement outside of a transaction gets the schema version that its TiDB has at its first change. It may have read
-//!   the row from a partition of the version before. See `GetPrewriteValue` in
-//!   <https://github.com/pingcap/tidb/blob/v6.5.0/sessionctx/binloginfo/binloginfo.go>.
-//! - While TiDB reorganises partitions, it writes each row twice, and its binlog has both. Only a key hides that.
-//!   TiDB 6.7 even doubles some of these rows in its own table, by copies that a capture leaves out.
+//! While such a job runs, some transactions see the old partitions, and others the new ones. The schema version in a
+//! binlog does not tell which. See `GetPrewriteValue` in
+//! <https://github.com/pingcap/tidb/blob/v6.5.0/sessionctx/binloginfo/binloginfo.go>:
+//!
+//! - A transaction states the version of its start. But it takes the newest definition of each table when it first
+//!   touches that table: <https://docs.pingcap.com/tidb/v7.5/metadata-lock>.
+//! - A statement outside of a transaction states the version that its TiDB has at its first change. It may have been
+//!   planned with the version before.
+//!
+//! So a row whose values belong into a lost partition puts its table in doubt, if it commits during the job. The job
+//! ends only after all transactions that see the old partitions, so every later row is in the new ones.
 
-use std::collections::{HashMap, HashSet};
+use binlog_types::{CommitTs, DoubtCause, JobId, TableId};
 
-use binlog_types::{CommitTs, JobId, TableId};
+use super::Interpreter;
+use super::remarks::doubt_about;
+use crate::meta::{Job, job_type, partition_ids};
+use crate::row::{PartitionLoss, Partitioning, Plan};
+use crate::{ChangeKind, Ddl, Row, SchemaChange, TableRef};
 
-use crate::row::LostPartitions;
-use crate::{ChangeKind, Ddl, SchemaChange};
+const UNKNOWN_PARTITION: &str =
+    "a transaction committed during a DDL on partitions, and its binlog does not name its partition";
 
-#[derive(Debug, Default)]
-pub(super) struct PartitionWrites {
-    /// The tables that have lost partitions, until the job has ended.
-    pub(super) emptied: HashMap<TableId, Emptied>,
-    /// When each table last got rows.
-    pub(super) last_writes: HashMap<TableId, CommitTs>,
+fn new_image(change: &ChangeKind) -> Option<&Row> {
+    match change {
+        ChangeKind::Insert(row) | ChangeKind::Update { after: row, .. } => Some(row),
+        ChangeKind::Delete(_) => None,
+    }
 }
 
-#[derive(Debug)]
-pub(super) struct Emptied {
-    pub(super) job: JobId,
-    pub(super) partitions: LostPartitions,
-    /// The partitioning values of the rows that were written in place of the lost ones. No other row can be there.
-    pub(super) new_rows: HashSet<Option<i128>>,
+fn old_image(change: &ChangeKind) -> Option<&Row> {
+    match change {
+        ChangeKind::Delete(row) | ChangeKind::Update { before: row, .. } => Some(row),
+        ChangeKind::Insert(_) => None,
+    }
 }
 
-impl PartitionWrites {
-    pub(super) fn note_write(&mut self, table: TableId, commit_ts: CommitTs) {
-        self.last_writes.insert(table, commit_ts);
-    }
-
-    /// Call this if rows pass that [`Interpreter::drop_changes_of_lost_rows`] does not see.
-    pub(super) fn forget_new_rows(&mut self) {
-        self.emptied.clear();
-    }
-
-    pub(super) fn follow(&mut self, ddl: &Ddl) {
-        for change in &ddl.changes {
-            if let SchemaChange::DropPartitions { before, after } = change
-                && let Some(partitions) = LostPartitions::new(&before.table, &after.table)
-            {
-                self.emptied.insert(
-                    after.table.id,
-                    Emptied { job: ddl.job_id, partitions, new_rows: HashSet::new() },
-                );
-            } else if let SchemaChange::DropTable(table) | SchemaChange::TruncateTable { before: table, .. } =
-                change
-            {
-                self.last_writes.remove(&table.table.id);
-            }
+impl Interpreter {
+    /// Returns what is left of a decoded change. `None`: its row went with its partition.
+    pub(super) fn without_lost_rows(
+        &mut self,
+        table: &TableRef,
+        plan: &Plan,
+        commit_ts: CommitTs,
+        change: ChangeKind,
+    ) -> Option<ChangeKind> {
+        if !table.table.partitioned {
+            return Some(change);
         }
-    }
-}
-
-impl Emptied {
-    pub(super) fn remains_of(&mut self, change: ChangeKind) -> Option<ChangeKind> {
-        let is_lost =
-            |row| self.partitions.has(row) && !self.new_rows.contains(&self.partitions.value_of(row));
-        let change = match change {
-            ChangeKind::Delete(ref row) if is_lost(row) => return None,
-            ChangeKind::Update { ref before, ref after } if is_lost(before) => {
-                (!self.partitions.has(after)).then(|| ChangeKind::Insert(after.clone()))?
-            }
-            change => change,
+        let partition = plan.partitioning.as_ref().zip(new_image(&change));
+        if let Some(id) = partition.and_then(|(partitioning, row)| partitioning.partition_of(row)) {
+            let writes = self.partition_writes.0.entry(table.table.id).or_default();
+            writes.last_by_partition.insert(id, commit_ts);
+        }
+        let Some(loss) = plan.loss.as_ref().filter(|loss| self.is_running(&loss.job, commit_ts)) else {
+            return Some(change);
         };
-        if let ChangeKind::Insert(row) | ChangeKind::Update { after: row, .. } = &change
-            && self.partitions.has(row)
-        {
-            self.new_rows.insert(self.partitions.value_of(row));
+        let is_exchange = loss.job.job_type == job_type::EXCHANGE_TABLE_PARTITION;
+        if loss.before.is_none() || is_exchange {
+            let mut images = old_image(&change).into_iter().chain(new_image(&change));
+            if loss.before.is_none() || images.any(|row| loss.covers(row)) {
+                self.doubt_partitions(table, &loss.job, commit_ts);
+            }
+            return Some(change);
         }
-        Some(change)
+        self.change_during_loss(table, plan, loss, commit_ts, change)
+    }
+
+    /// Whether a job that has taken effect had not ended at `commit_ts`.
+    fn is_running(&self, job: &Job, commit_ts: CommitTs) -> bool {
+        match self.history.job(JobId(job.id)) {
+            Some(Ok(ended)) => commit_ts.raw() <= ended.finished_ts,
+            _ => self.early.moved.contains(&JobId(job.id)),
+        }
+    }
+
+    /// Decides about a change that commits while partitions are dropped or truncated.
+    fn change_during_loss(
+        &mut self,
+        table: &TableRef,
+        plan: &Plan,
+        loss: &PartitionLoss,
+        commit_ts: CommitTs,
+        change: ChangeKind,
+    ) -> Option<ChangeKind> {
+        let value_of = |row: &Row| loss.before.as_ref().and_then(|before| before.value_of(row));
+        let new_rows = &mut self.partition_writes.0.entry(table.table.id).or_default().new_rows;
+        // Only a writer that sees the old partitions can change a row that nobody has written since.
+        let changes_lost_row =
+            old_image(&change).is_some_and(|row| loss.covers(row) && !new_rows.contains(&value_of(row)));
+        let mut writes_lost_row = false;
+        if let Some(row) = new_image(&change).filter(|row| loss.covers(row)) {
+            let has_new_partition =
+                plan.partitioning.as_ref().is_some_and(|now| now.partition_of(row).is_some());
+            writes_lost_row = changes_lost_row || !has_new_partition;
+            if !writes_lost_row {
+                // The version is right for most writers, so it is the best guess.
+                writes_lost_row = plan.precedes_loss;
+                new_rows.extend((!writes_lost_row).then(|| value_of(row)));
+                self.doubt_partitions(table, &loss.job, commit_ts);
+            }
+        }
+        match (change, changes_lost_row, writes_lost_row) {
+            (change, false, false) => Some(change),
+            (ChangeKind::Update { after, .. }, true, false) => Some(ChangeKind::Insert(after)),
+            (ChangeKind::Update { before, .. }, false, true) => Some(ChangeKind::Delete(before)),
+            _ => None,
+        }
+    }
+
+    /// Doubts a partitioned table, and the table with which `job` has exchanged one of its partitions.
+    fn doubt_partitions(&mut self, table: &TableRef, job: &Job, commit_ts: CommitTs) {
+        let others = self.history.derived(JobId(job.id)).iter();
+        let others: Vec<TableRef> = others.filter_map(|id| self.state.as_ref()?.table(*id)).collect();
+        for table in others.iter().chain([table]) {
+            if self.selection.includes(table) {
+                self.doubt(doubt_about(table, commit_ts, DoubtCause::DdlUnderWrites, UNKNOWN_PARTITION));
+            }
+        }
+    }
+
+    /// Call this for each DDL that the interpreter returns. Doubts the tables whose rows were written during its job.
+    pub(super) fn check_writes_during(&mut self, job: &Job, ddl: &Ddl) {
+        // A capture ends the job with its record. A job that has moved may not have ended yet.
+        let is_binlog = ddl.commit_ts.raw() < job.finished_ts || self.early.moved.contains(&JobId(job.id));
+        self.doubt_doubled_rows(job, ddl, is_binlog);
+        for change in &ddl.changes {
+            match change {
+                SchemaChange::DropPartitions { before, after } => {
+                    if is_binlog && self.may_have_written_new_partitions(job, before, after) {
+                        self.doubt_partitions(after, job, ddl.commit_ts);
+                    }
+                    if let Some(writes) = self.partition_writes.0.get_mut(&after.table.id) {
+                        writes.last_by_partition.clear();
+                        writes.new_rows.clear();
+                    }
+                }
+                SchemaChange::DropTable(table) | SchemaChange::TruncateTable { before: table, .. } => {
+                    self.partition_writes.0.remove(&table.table.id);
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Whether a row before the DDL in the stream may have been written after the job took effect. The DDL would then
+    /// delete it in a destination, although the source has it.
+    fn may_have_written_new_partitions(&self, job: &Job, before: &TableRef, after: &TableRef) -> bool {
+        let Some(writes) = self.partition_writes.0.get(&after.table.id) else { return false };
+        if writes.last.raw() <= job.began_ts || !self.history.took_effect_early(job, after.table.id) {
+            return false;
+        }
+        let Some(partitioning) = Partitioning::new(&before.table, &after.table) else { return true };
+        let kept = partition_ids(&after.table.json);
+        writes.last_by_partition.iter().any(|(id, at)| {
+            at.raw() > job.began_ts
+                && !kept.contains(id)
+                && (job.job_type == job_type::TRUNCATE_TABLE_PARTITION || partitioning.has_heir(*id, &kept))
+        })
+    }
+
+    /// Doubts a keyless table that may have got rows while `job` reorganised its partitions. TiDB then writes each row
+    /// twice, and its binlog has both. Only a key hides that. TiDB 6.7 even doubles some of these rows in its own table,
+    /// by copies that a capture leaves out.
+    fn doubt_doubled_rows(&mut self, job: &Job, ddl: &Ddl, is_binlog: bool) {
+        use job_type::{ALTER_TABLE_PARTITIONING, REMOVE_PARTITIONING, REORGANIZE_PARTITION};
+        let changes_method = matches!(job.job_type, ALTER_TABLE_PARTITIONING | REMOVE_PARTITIONING);
+        if job.job_type != REORGANIZE_PARTITION && !(is_binlog && changes_method) {
+            return;
+        }
+        let last_write = self.partition_writes.0.get(&TableId(job.table_id)).map(|writes| writes.last);
+        let is_keyless = |table: &&TableRef| table.table.row_key().is_none();
+        if last_write.max(self.early.after).is_some_and(|at| at.raw() > job.start_ts)
+            && let Some(table) = ddl.changes.iter().flat_map(SchemaChange::tables).rfind(is_keyless)
+            && self.selection.includes(table)
+        {
+            let reason =
+                "TiDB may have doubled the rows that were written while it reorganised the partitions";
+            self.doubt(doubt_about(table, ddl.commit_ts, DoubtCause::DdlUnderWrites, reason));
+        }
     }
 }

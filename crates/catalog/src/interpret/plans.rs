@@ -6,8 +6,7 @@ use std::sync::Arc;
 use binlog_types::TableId;
 use parking_lot::Mutex;
 
-use crate::meta::job_type;
-use crate::row::{LostPartitions, Plan};
+use crate::row::{Partitioning, Plan};
 use crate::{Error, SchemaHistory, Table};
 
 /// The plans for decoding rows, by table id. A table has one for each schema version that is still in use.
@@ -48,12 +47,12 @@ impl Plans {
         if let Some(plan) = known {
             return Ok(Arc::clone(plan));
         }
-        let loss = history.partition_loss(&source, target);
         let mut plan = Plan::new(source, Arc::clone(target))?;
-        // After an exchange, late rows belong to the other table.
-        let is_dropped = loss.is_some_and(|kind| kind != job_type::EXCHANGE_TABLE_PARTITION);
-        plan.lost_partitions = is_dropped.then(|| LostPartitions::new(&plan.source, target)).flatten();
-        plan.is_doubtful = loss.is_some() && plan.lost_partitions.is_none();
+        if target.partitioned {
+            plan.partitioning = Partitioning::new(target, target);
+            plan.loss = history.partition_loss(target);
+            plan.precedes_loss = plan.loss.as_ref().is_some_and(|loss| loss.is_unknown_to(&plan.source));
+        }
         let plan = Arc::new(if self.has_virtual_values { plan.with_virtual_values() } else { plan });
         if plans.len() >= PLANS_PER_TABLE {
             plans.remove(0);

@@ -3,13 +3,12 @@
 use std::sync::Arc;
 
 use binlog_proto::binlog::PrewriteValue;
-use binlog_types::{CommitTs, DoubtCause, SchemaVersion, TableId};
+use binlog_types::{CommitTs, SchemaVersion, TableId};
 use bytes::Bytes;
 
 use super::Interpreter;
 use super::ahead::DecodedAhead;
 use super::mutation::{DecodedRows, decode_rows};
-use super::remarks::doubt_about;
 use super::state::RemovedTable;
 use crate::meta::MAX_GLOBAL_ID;
 use crate::row::Plan;
@@ -35,7 +34,8 @@ impl Interpreter {
             let rows = mutation.sequence.len() as u64;
             let Some((table, plan)) = self.plan(commit_ts, id, version, rows)? else { continue };
             let add = |kind| {
-                changes.extend(plan.remains_of(kind).map(|kind| RowChange { table: table.clone(), kind }))
+                let kind = self.without_lost_rows(&table, &plan, commit_ts, kind);
+                changes.extend(kind.map(|kind| RowChange { table: table.clone(), kind }));
             };
             match decoded.get_mut(at).and_then(Option::take).filter(|rows| Arc::ptr_eq(&rows.plan, &plan)) {
                 Some(rows) => rows.changes.into_iter().for_each(add),
@@ -69,10 +69,6 @@ impl Interpreter {
         let source = self.history.table_of_rows(id, version).unwrap_or_else(|| Arc::clone(&table.table));
         let plan = self.plans.get(id, source, &table.table, &self.history);
         let plan = plan.map_err(|e| record_error(commit_ts, id, &table, "schema".into(), e))?;
-        if plan.is_doubtful {
-            let reason = "a transaction committed during a DDL on partitions, and its binlog does not name its partition";
-            self.doubt(doubt_about(&table, commit_ts, DoubtCause::DdlUnderWrites, reason));
-        }
         Ok(Some((table, plan)))
     }
 

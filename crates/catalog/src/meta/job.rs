@@ -51,6 +51,8 @@ pub struct Job {
     pub(crate) finished_ts: u64,
     /// When the user gave the statement.
     pub(crate) start_ts: u64,
+    /// When TiDB began to run the job. It may have waited behind others.
+    pub(crate) began_ts: u64,
 }
 
 /// An object that a job created, changed or dropped.
@@ -142,6 +144,7 @@ impl FullJob {
                 table_name: job.text("table_name"),
                 last_change_ts: 0,
                 start_ts: job.int("start_ts")? as u64,
+                began_ts: job.int("real_start_ts")?.max(job.int("start_ts")?) as u64,
                 finished_ts: binlog.int("finishedts")? as u64,
             },
             start_ts: job.int("start_ts")? as u64,

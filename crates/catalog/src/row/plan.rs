@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use super::LostPartitions;
 use super::text::{value_of_text, zero_value};
 use super::usual_form::UsualForm;
+use super::{PartitionLoss, Partitioning};
 use crate::codec::CodecError;
-use crate::{ChangeKind, Column, Error, Table, Value};
+use crate::{Column, Error, Table, Value};
 
 /// The value of a column that an inserted row omits.
 #[derive(Clone, Debug)]
@@ -45,10 +45,12 @@ pub(crate) struct Plan {
     pub(super) forms: Vec<UsualForm>,
     pub(crate) handle: Handle,
     pub(crate) absent: Vec<Absent>,
-    /// The partitions of `source` whose rows `target` has lost.
-    pub(crate) lost_partitions: Option<LostPartitions>,
-    /// Whether `target` has lost partitions whose rows cannot be recognised.
-    pub(crate) is_doubtful: bool,
+    /// The partitions of `target`. `None`: it has none, or they cannot be computed.
+    pub(crate) partitioning: Option<Partitioning>,
+    /// Set if the job that has made `target` took partitions from the table.
+    pub(crate) loss: Option<PartitionLoss>,
+    /// Whether `source` still has those partitions.
+    pub(crate) precedes_loss: bool,
 }
 
 impl Plan {
@@ -87,15 +89,17 @@ impl Plan {
         };
         let absent = target.columns.iter().map(|c| value_if_absent(c, &source)).collect();
         let forms = target.columns.iter().map(|column| UsualForm::of(&column.ty)).collect();
-        Ok(Plan { source, target, slots, forms, handle, absent, lost_partitions: None, is_doubtful: false })
-    }
-
-    /// Returns what is left of a decoded change. `None`: its row went with its partition.
-    pub(crate) fn remains_of(&self, change: ChangeKind) -> Option<ChangeKind> {
-        match &self.lost_partitions {
-            None => Some(change),
-            Some(lost) => lost.remains_of(change),
-        }
+        Ok(Plan {
+            source,
+            target,
+            slots,
+            forms,
+            handle,
+            absent,
+            partitioning: None,
+            loss: None,
+            precedes_loss: false,
+        })
     }
 
     /// Also decodes the values of virtual columns. TiDB writes them only for deleted rows.

@@ -1,26 +1,25 @@
-//! Recognises the rows of partitions that a table no longer has.
-//!
-//! A transaction of the old schema version can commit after a DROP or TRUNCATE PARTITION. Its rows in those partitions
-//! are gone in the source. A binlog does not name the partition of a row, so this module computes it.
+//! Computes the partition of a row, because a binlog does not name it.
+
+use std::collections::HashMap;
 
 use serde_json::Value as Json;
 
 use crate::codec::PackedTime;
-use crate::meta::partition_ids;
 use crate::sql::{Token, tokens};
-use crate::{ChangeKind, Row, Table, Value, tp};
+use crate::{Row, Table, Value, tp};
 
 /// The day number of 1970-01-01, as `TO_DAYS` counts.
 const DAYS_BEFORE_1970: i64 = 719_528;
 
-/// The partitions of the table that a writer saw, and which of them are lost.
+/// The partitions of one version of a table.
 #[derive(Debug)]
-pub(crate) struct LostPartitions {
+pub(crate) struct Partitioning {
     /// The position of the partitioning column in decoded rows.
     offset: usize,
     function: Function,
     method: Method,
-    is_lost: Vec<bool>,
+    /// The id of each partition.
+    ids: Vec<i64>,
 }
 
 /// How the column's value becomes the number that selects a partition.
@@ -36,13 +35,13 @@ enum Function {
 enum Method {
     /// The upper bound of each partition.
     Range(Vec<i128>),
-    /// The values of each partition. `None` is NULL.
-    List(Vec<Vec<Option<i128>>>),
+    /// The position of the partition that lists each value. `None` is NULL.
+    List(HashMap<Option<i128>, usize>),
     Hash,
 }
 
-impl LostPartitions {
-    /// Compares the writer's table with the one by which rows are decoded. `None`: this module cannot compute the partition.
+impl Partitioning {
+    /// Reads the partitions of `source`, for rows with the columns of `target`. `None`: this module cannot compute them.
     pub(crate) fn new(source: &Table, target: &Table) -> Option<Self> {
         let json: Json = serde_json::from_slice(&source.json).ok()?;
         let partition = json.get("partition")?;
@@ -78,28 +77,29 @@ impl LostPartitions {
             ),
             2 => Method::Hash,
             3 => {
-                let values = |d| list(d, "in_values").iter().map(|value| number(value.get(0)?)).collect();
-                Method::List(definitions.iter().map(values).collect::<Option<_>>()?)
+                let mut positions = HashMap::new();
+                for (position, definition) in definitions.iter().enumerate() {
+                    for value in list(definition, "in_values") {
+                        positions.insert(number(value.get(0)?)?, position);
+                    }
+                }
+                Method::List(positions)
             }
             _ => return None,
         };
-        let kept = partition_ids(&target.json);
-        let is_lost = partition_ids(&source.json).iter().map(|id| !kept.contains(id)).collect();
-        Some(LostPartitions { offset, function, method, is_lost })
+        let ids =
+            definitions.iter().map(|definition| definition.get("id")?.as_i64()).collect::<Option<_>>()?;
+        Some(Partitioning { offset, function, method, ids })
     }
 
-    /// Returns what is left of a change in the partitions that the table still has.
-    pub(crate) fn remains_of(&self, change: ChangeKind) -> Option<ChangeKind> {
-        match change {
-            ChangeKind::Insert(row) | ChangeKind::Delete(row) if self.has(&row) => None,
-            ChangeKind::Update { before, after } => match (self.has(&before), self.has(&after)) {
-                (true, true) => None,
-                (true, false) => Some(ChangeKind::Insert(after)),
-                (false, true) => Some(ChangeKind::Delete(before)),
-                (false, false) => Some(ChangeKind::Update { before, after }),
-            },
-            change => Some(change),
-        }
+    pub(crate) fn ids(&self) -> &[i64] {
+        &self.ids
+    }
+
+    /// Whether a partition with one of the ids `kept` gets the values of the partition `id` when that is dropped.
+    pub(crate) fn has_heir(&self, id: i64, kept: &[i64]) -> bool {
+        let mut later = self.ids.iter().skip_while(|other| **other != id);
+        matches!(self.method, Method::Range(_)) && later.any(|other| kept.contains(other))
     }
 
     /// The number that selects the row's partition. `None` is NULL.
@@ -107,19 +107,19 @@ impl LostPartitions {
         row.get(self.offset).and_then(Option::as_ref).and_then(|value| self.number(value))
     }
 
-    pub(crate) fn has(&self, row: &Row) -> bool {
+    /// The id of the row's partition. `None`: no partition takes such a row.
+    pub(crate) fn partition_of(&self, row: &Row) -> Option<i64> {
         let number = self.value_of(row);
-        let partition = match &self.method {
+        let position = match &self.method {
             // NULL is below every bound.
-            Method::Range(bounds) => bounds.iter().position(|bound| number < Some(*bound)),
-            Method::List(lists) => lists.iter().position(|values| values.contains(&number)),
+            Method::Range(bounds) => bounds.partition_point(|bound| Some(*bound) <= number),
+            Method::List(positions) => *positions.get(&number)?,
             // TiDB reads an unsigned number as a signed one.
             Method::Hash => {
-                let rest = (number.unwrap_or(0) as i64).checked_rem(self.is_lost.len() as i64);
-                rest.map(|rest| rest.unsigned_abs() as usize)
+                (number.unwrap_or(0) as i64).checked_rem(self.ids.len() as i64)?.unsigned_abs() as usize
             }
         };
-        partition.and_then(|at| self.is_lost.get(at)).is_some_and(|is_lost| *is_lost)
+        self.ids.get(position).copied()
     }
 
     /// `None` is NULL.

@@ -1,0 +1,24 @@
+//! Remembers when each partitioned table got rows. [`super::partition_writes`] decides by this.
+
+use std::collections::{HashMap, HashSet};
+
+use binlog_types::{CommitTs, TableId};
+
+#[derive(Debug, Default)]
+pub(super) struct PartitionWrites(pub(super) HashMap<TableId, TableWrites>);
+
+#[derive(Debug, Default)]
+pub(super) struct TableWrites {
+    /// When the table last got changes.
+    pub(super) last: CommitTs,
+    /// When each partition last got a new or changed row, by its id.
+    pub(super) last_by_partition: HashMap<i64, CommitTs>,
+    /// The partitioning values of the rows that were written in place of lost ones, during the last job.
+    pub(super) new_rows: HashSet<Option<i128>>,
+}
+
+impl PartitionWrites {
+    pub(super) fn note_write(&mut self, table: TableId, commit_ts: CommitTs) {
+        self.0.entry(table).or_default().last = commit_ts;
+    }
+}
