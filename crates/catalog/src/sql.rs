@@ -69,12 +69,25 @@ impl Token<'_> {
 /// assert_eq!(texts, ["DROP", "TABLE", "`a b`", ",", "c", ";"]);
 /// ```
 pub fn tokens(sql: &str) -> impl Iterator<Item = Token<'_>> {
-    Tokens { sql, offset: 0, in_executed_comment: false }
+    Tokens::new(sql, Backslash::Escapes)
+}
+
+/// What a backslash in a string means: <https://docs.pingcap.com/tidb/stable/sql-mode/>.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Backslash {
+    Escapes,
+    /// As under `NO_BACKSLASH_ESCAPES`.
+    IsPlain,
+}
+
+/// Like [`tokens`], for a statement that may come from a session with `NO_BACKSLASH_ESCAPES`.
+pub(crate) fn tokens_with(sql: &str, backslash: Backslash) -> impl Iterator<Item = Token<'_>> {
+    Tokens::new(sql, backslash)
 }
 
 /// Like [`tokens`], without those in executable comments.
 pub(crate) fn tokens_outside_comments(sql: &str) -> impl Iterator<Item = Token<'_>> {
-    let mut tokens = Tokens { sql, offset: 0, in_executed_comment: false };
+    let mut tokens = Tokens::new(sql, Backslash::Escapes);
     let with_place = std::iter::from_fn(move || Some((tokens.next()?, tokens.in_executed_comment)));
     with_place.filter_map(|(token, is_in_comment)| (!is_in_comment).then_some(token))
 }
@@ -104,6 +117,7 @@ struct Tokens<'a> {
     sql: &'a str,
     offset: usize,
     in_executed_comment: bool,
+    backslash: Backslash,
 }
 
 impl<'a> Iterator for Tokens<'a> {
@@ -122,12 +136,16 @@ impl<'a> Iterator for Tokens<'a> {
     }
 }
 
-impl Tokens<'_> {
+impl<'a> Tokens<'a> {
+    fn new(sql: &'a str, backslash: Backslash) -> Self {
+        Tokens { sql, offset: 0, in_executed_comment: false, backslash }
+    }
+
     /// Returns the kind and length of the token at the start of `rest`. Blanks and comments have no kind.
     fn scan(&mut self, rest: &str, first: char) -> (Option<TokenKind>, usize) {
         match first {
-            '`' => (Some(TokenKind::QuotedName), quoted_length(rest, first)),
-            '\'' | '"' => (Some(TokenKind::Text), quoted_length(rest, first)),
+            '`' => (Some(TokenKind::QuotedName), quoted_length(rest, first, Backslash::IsPlain)),
+            '\'' | '"' => (Some(TokenKind::Text), quoted_length(rest, first, self.backslash)),
             '#' => (None, line_length(rest)),
             '-' if is_line_comment(rest) => (None, line_length(rest)),
             '/' if rest.starts_with("/*") => match executed_comment_start(rest) {
@@ -189,10 +207,10 @@ fn executed_comment_start(comment: &str) -> Option<usize> {
 }
 
 /// Returns the length of a quoted text with its quotes. A doubled quote does not end it.
-fn quoted_length(rest: &str, quote: char) -> usize {
+fn quoted_length(rest: &str, quote: char, backslash: Backslash) -> usize {
     let mut chars = rest.char_indices().skip(1).peekable();
     while let Some((offset, c)) = chars.next() {
-        if c == '\\' && quote != '`' {
+        if c == '\\' && backslash == Backslash::Escapes {
             chars.next();
         } else if c == quote && chars.next_if(|(_, next)| *next == quote).is_none() {
             return offset + quote.len_utf8();

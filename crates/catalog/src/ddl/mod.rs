@@ -6,9 +6,11 @@
 //! - [`StatementEffect`] says what the DDL does to tables and their rows.
 //! - [`TextSchema`] derives the definitions of tables from all DDLs.
 //! - [`rename_databases`] and [`rename_tables`] change the names in it.
+//! - [`with_exact_strings`] makes its strings independent of the SQL mode.
 
 mod databases;
 mod effect;
+mod literals;
 mod parser;
 mod rewrite;
 mod statement;
@@ -19,8 +21,9 @@ mod text_table;
 
 pub use databases::rename_databases;
 pub use effect::StatementEffect;
+pub use literals::{strings_in, unquoted_text, with_exact_strings};
 pub use parser::{Name, Subject};
 pub use rewrite::AddedPrimaryKey;
-pub use statement::{Statement, unquoted_text};
+pub use statement::Statement;
 pub use table_names::rename_tables;
 pub use text_schema::TextSchema;

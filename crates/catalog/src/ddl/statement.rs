@@ -64,25 +64,6 @@ impl<'a> Statement<'a> {
     }
 }
 
-/// Returns a text in single quotes without its quotes and escapes.
-pub fn unquoted_text(quoted: &str) -> String {
-    let inner = quoted.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\'')).unwrap_or(quoted);
-    let inner = inner.replace("''", "'");
-    let mut out = String::with_capacity(inner.len());
-    let mut chars = inner.chars();
-    while let Some(c) = chars.next() {
-        out.push(match (c, if c == '\\' { chars.next() } else { None }) {
-            ('\\', Some('n')) => '\n',
-            ('\\', Some('r')) => '\r',
-            ('\\', Some('t')) => '\t',
-            ('\\', Some('0')) => '\0',
-            ('\\', Some(escaped)) => escaped,
-            (c, _) => c,
-        });
-    }
-    out
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -10,6 +10,7 @@ use binlog_types::{CommitTs, DoubtCause, JobId, SchemaVersion, StartTs, TableId}
 
 use super::Interpreter;
 use super::remarks::doubt_about;
+use crate::ddl::with_exact_strings;
 use crate::history::EarlyJob;
 use crate::meta::{Job, job_type};
 use crate::{Ddl, Error, SchemaChange, TableRef, comment_tidb_clauses};
@@ -102,6 +103,7 @@ impl Interpreter {
             job_type::MULTI_SCHEMA_CHANGE => SchemaChange::AlterTable { before, after },
             _ => SchemaChange::DropPartitions { before, after },
         };
+        let changes = vec![change];
         Ddl {
             start_ts: StartTs::new(start_ts.raw().saturating_sub(1 + self.early.moved.len() as u64)),
             commit_ts,
@@ -109,10 +111,10 @@ impl Interpreter {
             job_type: job.job_type,
             schema: job.schema_name.clone(),
             schema_version: job.version,
-            query: comment_tidb_clauses(&job.query),
+            query: comment_tidb_clauses(&with_exact_strings(&job.query, &changes)),
             user_query: job.query.clone(),
             zone: job.zone.clone(),
-            changes: vec![change],
+            changes,
             early_index_drop: false,
         }
     }

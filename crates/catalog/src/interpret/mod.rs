@@ -372,8 +372,8 @@ impl Interpreter {
             changes,
             early_index_drop: false,
         };
-        if let Some(text) = self.state.as_ref().and_then(|state| session_names::qualified_text(&ddl, state)) {
-            ddl.query = text;
+        if let Some(state) = &self.state {
+            session_names::complete_text(&mut ddl, state);
         }
         self.check_writes_during(&job, &ddl);
         Ok(Interpreted::Event(Event::Ddl(ddl)))

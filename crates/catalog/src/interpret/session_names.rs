@@ -1,16 +1,41 @@
-//! Adds the databases that a DDL's text took from its session.
+//! Adds to a DDL's text what it took from its session: databases, and the meaning of backslashes.
 //!
 //! A job names only the database of the object that it changes, and readers run the text there. If the session was in
 //! another database, a name without a database would mean another table.
 
+use std::collections::HashSet;
+
 use serde_json::Value as Json;
 
 use super::state::State;
+use crate::ddl::{strings_in, with_exact_strings};
 use crate::sql::{Token, TokenKind, backtick, tokens};
-use crate::{Ddl, SchemaChange, Table, TableKind, TableRef};
+use crate::{Ddl, SchemaChange, Table, TableKind, TableRef, comment_tidb_clauses};
+
+/// Makes the text of a DDL independent of its session.
+pub(super) fn complete_text(ddl: &mut Ddl, state: &State) {
+    restore_backslashes(ddl);
+    if let Some(text) = qualified_text(ddl, state) {
+        ddl.query = text;
+    }
+}
+
+/// Takes the user's text if that of the binlog has other strings. TiDB makes the binlog's text with the default SQL
+/// mode, and does not escape all strings: see `FormatAndAddTiDBSpecificComment` in
+/// <https://github.com/pingcap/tidb/blob/v6.5.0/sessionctx/binloginfo/binloginfo.go>.
+fn restore_backslashes(ddl: &mut Ddl) {
+    if !ddl.user_query.contains('\\') {
+        return;
+    }
+    let exact = with_exact_strings(&ddl.user_query, &ddl.changes);
+    let written: HashSet<String> = strings_in(&ddl.query).collect();
+    if strings_in(&exact).any(|value| !written.contains(&value)) {
+        ddl.query = comment_tidb_clauses(&exact);
+    }
+}
 
 /// Returns the DDL's text with these names qualified. `None`: the text is right in the DDL's own database.
-pub(super) fn qualified_text(ddl: &Ddl, state: &State) -> Option<String> {
+fn qualified_text(ddl: &Ddl, state: &State) -> Option<String> {
     let words: Vec<Token<'_>> = tokens(&ddl.query).collect();
     let after = |keyword: &'static str| {
         let positions = words.iter().enumerate().filter(move |(_, word)| word.is_word(keyword));

@@ -14,7 +14,7 @@ pub(crate) mod hidden_key;
 mod index_diff;
 mod innodb_limits;
 pub(crate) mod numbering;
-mod partition;
+pub(crate) mod partition;
 mod planner;
 pub(crate) mod recycle_bin;
 mod rename;

@@ -61,6 +61,35 @@ const KEY: u8 = 4;
 /// The bound of a RANGE partition without an upper limit.
 const MAXVALUE: &str = "MAXVALUE";
 
+/// The definition of one partition, as SQL.
+#[derive(Debug)]
+pub(crate) struct PartitionText {
+    pub(crate) id: i64,
+    pub(crate) name: String,
+    /// What the table is partitioned by. Empty if that is a list of columns.
+    pub(crate) expression: String,
+    /// Its bounds or its listed values, with commas between them.
+    pub(crate) values: String,
+}
+
+impl PartitionText {
+    pub(crate) fn of(table: &Table) -> Vec<Self> {
+        let Some(info) = PartitionInfo::of(table).filter(|_| table.partitioned) else { return Vec::new() };
+        let text = |definition: &PartitionDefinition| {
+            let listed = definition.in_values.iter().flatten().flatten();
+            let values: Vec<&str> =
+                definition.less_than.iter().flatten().chain(listed).map(String::as_str).collect();
+            PartitionText {
+                id: definition.id,
+                name: definition.name.original.clone(),
+                expression: info.expr.clone(),
+                values: values.join(","),
+            }
+        };
+        info.definitions().iter().map(text).collect()
+    }
+}
+
 /// The values of one or more LIST partitions.
 #[derive(Default)]
 struct ListValues {
@@ -345,104 +374,4 @@ pub(super) fn exchange_rows(
 }
 
 #[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use binlog_catalog::{ColumnType, TableBuilder};
-    use binlog_types::{SchemaVersion, TableId};
-
-    use super::*;
-
-    fn table(json: &str) -> TableRef {
-        let table = Table { name: "p".into(), json: json.to_owned().into(), ..Table::default() };
-        TableRef { schema: "d".into(), table: Arc::new(table) }
-    }
-
-    #[test]
-    fn rows_of_ranges_and_lists() {
-        let definition = |id, name, bound| {
-            format!(
-                r#"{{"id":{id},"name":{{"O":"{name}","L":"{name}"}},"less_than":[{bound}],"in_values":null}}"#
-            )
-        };
-        let of = |definitions: &[String]| {
-            table(&format!(
-                r#"{{"partition":{{"type":1,"expr":"`d`","columns":null,"definitions":[{}]}}}}"#,
-                definitions.join(",")
-            ))
-        };
-        let (p0, p1, p2) = (
-            definition(1, "p0", "\"10\""),
-            definition(2, "p1", "\"20\""),
-            definition(3, "p2", "\"MAXVALUE\""),
-        );
-        let before = of(&[p0, p1.clone(), p2]);
-        let after = of(&[definition(9, "p0", "\"10\""), p1]);
-        assert_eq!(
-            delete_dropped_rows(&before, &after, false).unwrap(),
-            [
-                "DELETE FROM `d`.`p` WHERE ((`d`) IS NULL OR (`d`) < 10)",
-                "DELETE FROM `d`.`p` WHERE ((`d`) >= 20)"
-            ]
-        );
-        let list = r#"{"partition":{"type":3,"expr":"","columns":[{"O":"c","L":"c"}],"definitions":[{"id":1,"name":{"O":"a","L":"a"},"in_values":[["1"],["NULL"]]}]}}"#;
-        let none = r#"{"partition":{"type":3,"definitions":[]}}"#;
-        assert_eq!(
-            delete_dropped_rows(&table(list), &table(none), true).unwrap(),
-            ["DELETE FROM \"d.p\" WHERE (\"c\" IN (1) OR \"c\" IS NULL)"]
-        );
-    }
-
-    #[test]
-    fn sqlite_does_not_guess_the_rows_of_a_collation() {
-        let json = r#"{"partition":{"type":1,"expr":"","columns":[{"O":"b"}],"definitions":[{"id":1,"name":{"O":"p"},"less_than":["'h'"]}]}}"#;
-        for (collate, is_known) in [("utf8mb4_bin", true), ("utf8mb4_general_ci", false)] {
-            let ty = ColumnType { collate: collate.to_owned(), ..ColumnType::varchar(9) };
-            let table = Table {
-                json: json.into(),
-                ..TableBuilder::new(TableId(1), "p", SchemaVersion(1)).column("b", ty).build()
-            };
-            let condition =
-                |sqlite| PartitionInfo::of(&table).unwrap().partition_condition(&table, 0, sqlite).is_some();
-            assert_eq!((condition(false), condition(true)), (true, is_known));
-        }
-    }
-
-    #[test]
-    fn rows_of_a_default_hash_or_key_partition() {
-        let of = |partition: &str| {
-            let mut table = TableBuilder::new(TableId(1), "p", SchemaVersion(1))
-                .column("a", ColumnType::int())
-                .column("b", ColumnType::varchar(9))
-                .build();
-            table.json = format!(r#"{{"partition":{partition}}}"#).into();
-            TableRef { schema: "d".into(), table: Arc::new(table) }
-        };
-        let name = |name: &str| format!(r#"{{"O":"{name}","L":"{name}"}}"#);
-        let truncated = |head: &str| {
-            let numbered = |first: i64| {
-                let (p0, p1) = (name("p0"), name("p1"));
-                of(&format!(
-                    r#"{{{head},"definitions":[{{"id":1,"name":{p0},"in_values":[["1"]]}},{{"id":{first},"name":{p1},"in_values":[["DEFAULT"]]}}]}}"#
-                ))
-            };
-            (numbered(2), numbered(3))
-        };
-        let rows = |head: &str, sqlite| {
-            let (before, after) = truncated(head);
-            delete_dropped_rows(&before, &after, sqlite)
-                .map(|s| s.join(";").split_once(" WHERE ").unwrap().1.to_owned())
-        };
-        let hash = r#""type":2,"num":2,"expr":"`a`""#;
-        assert_eq!(rows(hash, false).unwrap(), "(COALESCE(ABS(MOD(CAST((`a`) AS SIGNED), 2)), 0) = 1)");
-        assert_eq!(rows(hash, true).unwrap(), "(coalesce(abs((`a`) % 2), 0) = 1)");
-        assert_eq!(rows(r#""type":2,"num":2,"expr":"year(`b`)""#, true), None);
-        let key = |column: &str| format!(r#""type":4,"num":2,"expr":"","columns":[{}]"#, name(column));
-        assert_eq!(
-            rows(&key("a"), false).unwrap(),
-            "(MOD(CRC32(CONCAT(COALESCE(CAST(`a` + 0 AS CHAR), CHAR(0)))), 2) = 1)"
-        );
-        assert_eq!((rows(&key("a"), true), rows(&key("b"), false)), (None, None));
-        assert_eq!(rows(r#""type":3,"expr":"`a`""#, false).unwrap(), "((`a`) NOT IN (1) OR (`a`) IS NULL)");
-    }
-}
+mod tests;

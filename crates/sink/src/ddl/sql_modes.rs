@@ -1,6 +1,10 @@
 //! Finds the SQL modes under which the source has read a DDL's text. Binlogs do not have them, but the resulting table shows them.
+//!
+//! This is a guess, so the sink compares the destination's result with the source's. Backslashes need no mode: see
+//! [`binlog_catalog::ddl::with_exact_strings`].
 
-use binlog_catalog::sql::{Token, TokenKind, tokens};
+use binlog_catalog::ddl::strings_in;
+use binlog_catalog::sql::{Token, tokens};
 use binlog_catalog::{Column, Ddl, SchemaChange, tp};
 
 /// Returns the modes that change how a text is parsed: <https://docs.pingcap.com/tidb/stable/sql-mode/>.
@@ -14,13 +18,10 @@ pub(super) fn of(ddl: &Ddl) -> Vec<&'static str> {
         columns.iter().flat_map(|c| tokens(&c.generated_expr)).filter(|t| t.is_word("concat")).count();
     let has_pipes = words.windows(2).any(|pair| pair.iter().all(|token| token.is_symbol('|')));
     let floats = columns.iter().filter(|column| column.ty.tp == tp::FLOAT).count();
-    let is_verbatim =
-        |text: &String| text.contains('\\') && ddl.query.contains(&format!("'{}'", text.replace('\'', "''")));
     [
         ("ANSI_QUOTES", quotes_names(ddl, &words, &texts)),
         ("PIPES_AS_CONCAT", has_pipes && concats > count("concat")),
         ("REAL_AS_FLOAT", count("real") > 0 && floats > count("float")),
-        ("NO_BACKSLASH_ESCAPES", texts.iter().any(is_verbatim)),
     ]
     .into_iter()
     .filter_map(|(mode, is_on)| is_on.then_some(mode))
@@ -51,8 +52,7 @@ fn texts_of(ddl: &Ddl, columns: &[&Column]) -> Vec<String> {
     for column in columns {
         texts.extend(column.default.as_deref().map(|default| String::from_utf8_lossy(default).into_owned()));
         texts.extend(column.ty.elems.iter().chain([&column.comment]).cloned());
-        let literals = tokens(&column.generated_expr).filter(|token| token.kind == TokenKind::Text);
-        texts.extend(literals.map(|token| token.text.trim_matches('\'').to_owned()));
+        texts.extend(strings_in(&column.generated_expr));
     }
     texts
 }

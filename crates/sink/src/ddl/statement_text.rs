@@ -1,7 +1,8 @@
 //! Replays a DDL in a TiDB destination from its original text, which may use partitions and other TiDB features.
 //!
-//! The sink changes the text in five cases:
+//! The sink changes the text in these cases:
 //!
+//! - It escapes the strings whose backslashes the source has read as plain characters.
 //! - It removes DROP INDEX clauses for indexes that the sink dropped early (see `dropped_indexes.rs`). Otherwise, the
 //!   whole statement would fail.
 //! - It turns TTL off, because the binlogs contain the rows that TTL deletes in the source.
@@ -9,6 +10,7 @@
 //! - It makes [zoned columns](super::zoned_columns) plain ones.
 //! - It splits a batch of CREATE TABLE statements, because a table filter may exclude some of them.
 
+use binlog_catalog::ddl::with_exact_strings;
 use binlog_catalog::sql::{Token, TokenKind, tokens};
 use binlog_catalog::{Column, Ddl, SchemaChange, TableRef, tp};
 use binlog_database::names::mysql_table;
@@ -29,7 +31,7 @@ const SET_TIFLASH_REPLICA: u8 = 30;
 impl Planner<'_> {
     /// Plans the original text of the DDL, changed as listed at the top of this file.
     pub(super) fn plan_original_text(&mut self) {
-        let ddl = self.ddl;
+        let ddl = &Ddl { query: with_exact_strings(&self.ddl.query, &self.ddl.changes), ..self.ddl.clone() };
         let time_zone = self.time_zone();
         if ddl.job_type != CREATE_TABLES {
             // FLASHBACK DATABASE creates the database. It does not exist yet, so the session cannot select it first.
@@ -342,5 +344,17 @@ mod tests {
         let text = "ALTER TABLE t ADD c VARCHAR(20) DEFAULT (DATE_FORMAT(NOW(), '%Y'))";
         let statements = planned(5, text, vec![SchemaChange::AlterTable { before, after }]);
         assert!(statements[0].sql.ends_with("DEFAULT '2024'"), "{statements:?}");
+    }
+
+    #[test]
+    fn a_plain_backslash_is_escaped_and_an_escaped_one_stays() {
+        let statement =
+            |text: &str| planned(3, text, vec![SchemaChange::CreateTable(table("t", r"C:\new"))]).remove(0);
+        for text in
+            [r"CREATE TABLE t (at TEXT DEFAULT 'C:\new')", r"CREATE TABLE t (at TEXT DEFAULT 'C:\\new')"]
+        {
+            assert_eq!(statement(text).sql, r"CREATE TABLE t (at TEXT DEFAULT 'C:\\new')");
+            assert!(statement(text).sql_modes.is_empty());
+        }
     }
 }

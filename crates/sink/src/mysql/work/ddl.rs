@@ -1,8 +1,6 @@
 //! Applies a DDL to a server. Records each finished statement, so that a later run can continue after a crash.
 
-use std::collections::HashMap;
-
-use binlog_catalog::{Column, SchemaChange, TableKind, doubt_about};
+use binlog_catalog::{SchemaChange, TableKind, doubt_about};
 use binlog_database::connection::Retries;
 use binlog_database::error_class::{
     ALREADY_DONE, ErrorClass, MISSING_OBJECT, MULTIPLE_PRIMARY_KEYS, classify, server_code,
@@ -11,7 +9,8 @@ use binlog_database::{NotApplied, literal, shorten_sql};
 use binlog_types::{DoubtCause, RecordId, server_message_without_values};
 use sqlx::Row as _;
 
-use crate::ddl::{DdlStatement, defined_columns};
+use super::ddl_result;
+use crate::ddl::DdlStatement;
 use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::tables::sink_tables::{Intent, SinkTables};
 use crate::{Error, ErrorLocation};
@@ -33,7 +32,7 @@ pub(crate) struct DdlRun {
     /// See [`crate::SinkOptions::skip_ddl_of_missing_objects`].
     pub(crate) skip_missing_objects: bool,
     pub(crate) changes: Vec<SchemaChange>,
-    /// Whether to compare the new columns with the source's, because the statements have the user's text.
+    /// Whether to compare the new definitions with the source's, because the statements have the user's text.
     pub(crate) checks_result: bool,
 }
 
@@ -60,7 +59,9 @@ impl DdlRun {
             if statement.time_zone.is_some() || !statement.sql_modes.is_empty() {
                 connection.close_session().await;
             }
-            if result? && self.checks_result && number + 1 == self.statements.len() as u64 {
+            // A killed run may have ended between the statement and its check.
+            let has_run = result? || (unsure && !self.unsure);
+            if has_run && self.checks_result && number + 1 == self.statements.len() as u64 {
                 self.check_result(connection).await?;
             }
             connection.doubts.save().await?;
@@ -86,38 +87,13 @@ impl DdlRun {
         }
     }
 
-    /// Compares the columns that the DDL has made with those of the source. The destination's defaults may differ.
+    /// Puts the tables in doubt that the DDL has defined in another way than in the source.
     async fn check_result(&self, connection: &mut Connection) -> Result<(), Error> {
-        let read_error = Error::cannot("read the destination's columns");
         for change in &self.changes {
-            let columns = defined_columns(change);
-            let Some(table) =
-                change.tables().pop().filter(|t| t.table.kind == TableKind::Table && !columns.is_empty())
-            else {
-                continue;
-            };
-            let sql = format!(
-                "SELECT LOWER(column_name), COALESCE(collation_name, '') FROM information_schema.columns \
-                 WHERE table_schema = {} AND table_name = {}",
-                literal::text(&table.schema),
-                literal::text(&table.table.name)
-            );
-            let rows = connection.fetch(&sql).await.map_err(&read_error)?;
-            let found = rows.iter().map(|row| Ok((row.try_get_unchecked(0)?, row.try_get_unchecked(1)?)));
-            let found: HashMap<String, String> = found.collect::<Result<_, _>>().map_err(&read_error)?;
-            let differs = |column: &&&Column| match found.get(&column.name.to_lowercase()) {
-                Some(collation) => {
-                    column.ty.is_text()
-                        && !column.ty.collate.is_empty()
-                        && !collation.eq_ignore_ascii_case(&column.ty.collate)
-                }
-                None => column.is_visible(),
-            };
-            if let Some(column) = columns.iter().find(differs) {
-                let reason = format!(
-                    "after a DDL, the destination's column `{}` is missing or has another collation",
-                    column.name
-                );
+            if let Some(difference) = Box::pin(ddl_result::difference(connection, change)).await?
+                && let Some(table) = change.tables().pop()
+            {
+                let reason = format!("after a DDL, the destination {difference}");
                 connection.doubts.add(doubt_about(
                     table,
                     self.record.commit_ts,

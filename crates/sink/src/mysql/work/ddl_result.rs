@@ -1,0 +1,274 @@
+//! Compares the definition that a DDL's text has made in a TiDB with that of the source.
+//!
+//! The destination reads the text in another session, with other defaults and perhaps another SQL mode. So the same text
+//! can make another table.
+
+use std::collections::{BTreeSet, HashMap};
+
+use binlog_catalog::ddl::{strings_in, unquoted_text};
+use binlog_catalog::sql::{Token, TokenKind, tokens};
+use binlog_catalog::{Column, Index, SchemaChange, Table, TableKind, TableRef, tp};
+use binlog_database::literal;
+use sqlx::Row as _;
+
+use crate::Error;
+use crate::ddl::defined_columns;
+use crate::ddl::partition::PartitionText;
+use crate::ddl::zoned_columns::is_zoned;
+use crate::mysql::session::sink_connection::Connection;
+
+/// Says how the parts that a change has created or redefined differ in the destination. `None`: they do not.
+pub(super) async fn difference(
+    connection: &mut Connection,
+    change: &SchemaChange,
+) -> Result<Option<String>, Error> {
+    let (before, table) = match change {
+        SchemaChange::CreateTable(table) => (None, table),
+        SchemaChange::AlterTable { before, after } => (Some(&*before.table), after),
+        _ => return Ok(None),
+    };
+    if table.table.kind != TableKind::Table {
+        return Ok(None);
+    }
+    let mut destination = Destination { connection, table };
+    if let Some(difference) = destination.column_difference(&defined_columns(change)).await? {
+        return Ok(Some(difference));
+    }
+    if let Some(difference) = destination.index_difference(before).await? {
+        return Ok(Some(difference));
+    }
+    destination.partition_difference(before).await
+}
+
+/// A table in the destination's `information_schema`.
+struct Destination<'a> {
+    connection: &'a mut Connection,
+    table: &'a TableRef,
+}
+
+impl Destination<'_> {
+    /// Reads fields of the table's rows in one of the views. NULL becomes an empty text.
+    async fn read<const N: usize>(
+        &mut self,
+        view: &str,
+        fields: [&str; N],
+    ) -> Result<Vec<[String; N]>, Error> {
+        let sql = format!(
+            "SELECT {} FROM information_schema.{view} WHERE table_schema = {} AND table_name = {}",
+            fields.map(|field| format!("CAST({field} AS CHAR)")).join(", "),
+            literal::text(&self.table.schema),
+            literal::text(&self.table.table.name)
+        );
+        let read_error = Error::cannot("read a definition in the destination");
+        let mut found = Vec::new();
+        for row in self.connection.fetch(&sql).await.map_err(&read_error)? {
+            let mut texts = [const { String::new() }; N];
+            for (position, text) in texts.iter_mut().enumerate() {
+                let bytes: Option<Vec<u8>> = row.try_get_unchecked(position).map_err(&read_error)?;
+                *text = String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned();
+            }
+            found.push(texts);
+        }
+        Ok(found)
+    }
+
+    async fn column_difference(&mut self, columns: &[&Column]) -> Result<Option<String>, Error> {
+        if columns.is_empty() {
+            return Ok(None);
+        }
+        let mut found = HashMap::new();
+        for [name, data_type, column_type, collation, is_nullable, default, expression, comment] in
+            self.read("columns", FoundColumn::FIELDS).await?
+        {
+            let is_not_null = is_nullable == "NO";
+            let column =
+                FoundColumn { data_type, column_type, collation, is_not_null, default, expression, comment };
+            found.insert(name.to_lowercase(), column);
+        }
+        for column in columns.iter().filter(|column| column.is_visible()) {
+            let Some(found) = found.get(&column.name.to_lowercase()) else {
+                return Ok(Some(format!("lacks the column `{}`", column.name)));
+            };
+            if let Some(part) = found.other_part(&self.table.table, column) {
+                return Ok(Some(format!("has another {part} for the column `{}`", column.name)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Compares the columns of new indexes. Their names may differ, because the server chooses those that the text lacks.
+    async fn index_difference(&mut self, before: Option<&Table>) -> Result<Option<String>, Error> {
+        let table = &self.table.table;
+        let is_new =
+            |index: &&Index| before.is_none_or(|before| before.indexes.iter().all(|old| old.id != index.id));
+        let has_plain_columns = |index: &&Index| {
+            index.columns.iter().all(|part| table.columns.get(part.offset).is_some_and(Column::is_visible))
+        };
+        let indexes: Vec<&Index> = table
+            .indexes
+            .iter()
+            .filter(|index| index.public && index.unique)
+            .filter(is_new)
+            .filter(has_plain_columns)
+            .collect();
+        if indexes.is_empty() {
+            return Ok(None);
+        }
+        let mut unique_keys: HashMap<String, BTreeSet<String>> = HashMap::new();
+        for [index, non_unique, column] in
+            self.read("statistics", ["index_name", "non_unique", "column_name"]).await?
+        {
+            if non_unique == "0" {
+                unique_keys.entry(index).or_default().insert(column.to_lowercase());
+            }
+        }
+        let is_missing = |index: &&&Index| {
+            let columns: BTreeSet<String> =
+                index.columns.iter().map(|part| part.name.to_lowercase()).collect();
+            !unique_keys.values().any(|found| *found == columns)
+        };
+        Ok(indexes.iter().find(is_missing).map(|index| format!("lacks the unique index `{}`", index.name)))
+    }
+
+    async fn partition_difference(&mut self, before: Option<&Table>) -> Result<Option<String>, Error> {
+        let old: BTreeSet<i64> =
+            before.into_iter().flat_map(PartitionText::of).map(|partition| partition.id).collect();
+        let mut partitions = PartitionText::of(&self.table.table);
+        partitions.retain(|partition| !old.contains(&partition.id));
+        if partitions.is_empty() {
+            return Ok(None);
+        }
+        let rows = self
+            .read("partitions", ["partition_name", "partition_description", "partition_expression"])
+            .await?;
+        let found: HashMap<String, &[String; 3]> =
+            rows.iter().map(|row| (row[0].to_lowercase(), row)).collect();
+        for partition in partitions {
+            let name = &partition.name;
+            let Some([_, values, expression]) = found.get(&name.to_lowercase()) else {
+                return Ok(Some(format!("lacks the partition `{name}`")));
+            };
+            let has_expression = !partition.expression.is_empty();
+            if meaning(values) != meaning(&partition.values)
+                || has_expression && meaning(expression) != meaning(&partition.expression)
+            {
+                return Ok(Some(format!("has other values in the partition `{name}`")));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// A column as `information_schema` shows it.
+struct FoundColumn {
+    data_type: String,
+    column_type: String,
+    collation: String,
+    is_not_null: bool,
+    default: String,
+    expression: String,
+    comment: String,
+}
+
+impl FoundColumn {
+    const FIELDS: [&str; 8] = [
+        "column_name",
+        "data_type",
+        "column_type",
+        "collation_name",
+        "is_nullable",
+        "column_default",
+        "generation_expression",
+        "column_comment",
+    ];
+
+    /// Names the first part that is not as in the source's column.
+    fn other_part(&self, table: &Table, column: &Column) -> Option<&'static str> {
+        let ty = &column.ty;
+        let has_members = matches!(ty.tp, tp::ENUM | tp::SET);
+        // Only the default of a text depends on how its string is read. The server shows other ones in its own form.
+        let text_default =
+            column.default.as_deref().filter(|_| (ty.is_text() || has_members) && !column.default_is_expr);
+        // The sink makes such a column a plain one.
+        let became_plain = is_zoned(table, column) && self.expression.is_empty();
+        [
+            ("type", !ty.is_bytes() && !self.data_type.eq_ignore_ascii_case(ty.name())),
+            ("list of values", has_members && !self.has_members(&ty.elems)),
+            (
+                "collation",
+                ty.is_text() && !ty.collate.is_empty() && !self.collation.eq_ignore_ascii_case(&ty.collate),
+            ),
+            ("rule for NULL", self.is_not_null != ty.is_not_null()),
+            ("default", text_default.is_some_and(|default| String::from_utf8_lossy(default) != self.default)),
+            ("expression", !became_plain && meaning(&self.expression) != meaning(&column.generated_expr)),
+            ("comment", self.comment != column.comment),
+        ]
+        .into_iter()
+        .find_map(|(part, differs)| differs.then_some(part))
+    }
+
+    /// Only newer versions escape the backslashes here: <https://github.com/pingcap/tidb/issues/28908>.
+    fn has_members(&self, members: &[String]) -> bool {
+        let unescaped = |member: &String| {
+            let shown =
+                member.replace('\'', "''").replace('\0', "\\0").replace('\n', "\\n").replace('\r', "\\r");
+            format!("'{shown}'")
+        };
+        let list: Vec<String> = members.iter().map(unescaped).collect();
+        self.column_type.ends_with(&format!("({})", list.join(",")))
+            || strings_in(&self.column_type).eq(members.iter().cloned())
+    }
+}
+
+/// The names, words and values of an expression. Versions of TiDB differ in its brackets, quotes and letter case, and
+/// in whether they name the character set of a string.
+fn meaning(expression: &str) -> Vec<String> {
+    let part = |token: Token<'_>| match token.kind {
+        TokenKind::Text => Some(format!("'{}'", unquoted_text(token.text))),
+        TokenKind::Symbol('(' | ')' | ',') => None,
+        TokenKind::Word if token.text.starts_with('_') => None,
+        _ => Some(token.name().as_deref().unwrap_or(token.text).to_lowercase()),
+    };
+    tokens(expression).filter_map(part).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use binlog_catalog::ColumnType;
+
+    use super::*;
+
+    fn other_part(change: impl FnOnce(&mut FoundColumn)) -> Option<&'static str> {
+        let column = Column {
+            ty: ColumnType::enumeration([r"a\b", "it's"]),
+            generated_expr: r"replace(`path`, _utf8mb4'\\', _utf8mb4'/')".to_owned(),
+            ..Column::default()
+        };
+        let mut found = FoundColumn {
+            data_type: "enum".to_owned(),
+            column_type: r"enum('a\b','it''s')".to_owned(),
+            collation: String::new(),
+            is_not_null: false,
+            default: String::new(),
+            expression: r"(REPLACE(path, '\\', '/'))".to_owned(),
+            comment: String::new(),
+        };
+        change(&mut found);
+        found.other_part(&Table::default(), &column)
+    }
+
+    #[test]
+    fn another_meaning_counts_and_another_spelling_does_not() {
+        assert_eq!(other_part(|_| ()), None);
+        assert_eq!(other_part(|found| found.column_type = r"enum('a\\b','it''s')".to_owned()), None);
+        assert_eq!(
+            other_part(|found| found.column_type = "enum('a\u{8}','it''s')".to_owned()),
+            Some("list of values")
+        );
+        assert_eq!(
+            other_part(|found| found.expression = r"replace(`path`, '\\\\', '/')".to_owned()),
+            Some("expression")
+        );
+        assert_eq!(other_part(|found| found.is_not_null = true), Some("rule for NULL"));
+    }
+}
