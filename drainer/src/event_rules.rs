@@ -1,6 +1,7 @@
 //! Per-table rules that skip events by kind, and DDLs by their SQL text. The settings are
 //! `[[syncer.table-migrate-rule]]` and `[syncer.binlog-filter-rule.NAME]`.
 
+use binlog_catalog::ddl::{join_batch, split_batch};
 use binlog_catalog::sql::{TokenKind, tokens};
 use binlog_catalog::{ChangeKind, Ddl, Event, SchemaChange, TableRef};
 use binlog_sink::ChangeFilter;
@@ -127,18 +128,28 @@ impl EventRules {
                 ddl.changes.retain(|change| !self.ignores_early_index_drop(change));
                 (!ddl.changes.is_empty()).then_some(Event::Ddl(ddl))
             }
-            Event::Ddl(ddl) => {
-                let kind = statement_kind(&ddl.query);
-                let (schema, table) = changed_table(&ddl);
-                // Match against the SQL as the user typed it, not against TiDB's normalized form.
-                let text = if ddl.user_query.is_empty() { &ddl.query } else { &ddl.user_query };
-                if self.ignores(&schema, &table, kind, true, text) {
-                    tracing::info!(commit_ts = %ddl.commit_ts, query = ddl.query, "skipped a DDL, because a binlog-filter-rule matches");
-                    return Some(without_effect(ddl));
+            Event::Ddl(mut ddl) => match split_batch(&ddl) {
+                Some(mut parts) => {
+                    parts.retain(|part| !self.ignores_ddl(part));
+                    join_batch(&mut ddl, parts);
+                    Some(Event::Ddl(ddl))
                 }
-                Some(Event::Ddl(ddl))
-            }
+                None if self.ignores_ddl(&ddl) => Some(without_effect(ddl)),
+                None => Some(Event::Ddl(ddl)),
+            },
         }
+    }
+
+    fn ignores_ddl(&self, ddl: &Ddl) -> bool {
+        let kind = statement_kind(&ddl.query);
+        let (schema, table) = changed_table(ddl);
+        // Match against the SQL as the user typed it, not against TiDB's normalized form.
+        let text = if ddl.user_query.is_empty() { &ddl.query } else { &ddl.user_query };
+        let is_ignored = self.ignores(&schema, &table, kind, true, text);
+        if is_ignored {
+            tracing::info!(commit_ts = %ddl.commit_ts, query = ddl.query, "skipped a DDL, because a binlog-filter-rule matches");
+        }
+        is_ignored
     }
 
     /// Predicts whether the rules will skip the DDL that follows this early index drop. The DDL's text is not known
@@ -384,5 +395,24 @@ mod tests {
         assert!(rules("s", "t", &["drop everything"], &[]).unwrap_err().contains("drop everything"));
         assert!(rules("s", "t", &[], &["("]).unwrap_err().contains("no regular expression"));
         assert!(rules("s[!x-z]", "t", &["all"], &[]).unwrap().ignores("sa", "t", "insert", false, ""));
+    }
+
+    #[test]
+    fn a_rule_decides_about_each_table_of_a_batch() {
+        let create = |name: &str| {
+            let table = Arc::new(binlog_catalog::Table { name: name.to_owned(), ..Default::default() });
+            SchemaChange::CreateTable(TableRef { schema: "shop".into(), table })
+        };
+        let batch = Ddl {
+            job_type: binlog_catalog::meta::job_type::CREATE_TABLES,
+            query: "CREATE TABLE log (a INT);CREATE TABLE orders (a INT);".to_owned(),
+            ..binlog_snapshot::ddl_of(CommitTs::new(2), vec![create("log"), create("orders")])
+        };
+        let rules = rules("shop", "log", &["create table"], &[]).unwrap();
+        let Some(Event::Ddl(left)) = rules.filter(Event::Ddl(batch)) else { panic!("no DDL") };
+        assert_eq!(
+            (left.query.as_str(), left.changes),
+            ("CREATE TABLE orders (a INT);", vec![create("orders")])
+        );
     }
 }

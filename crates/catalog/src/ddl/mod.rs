@@ -7,18 +7,23 @@
 //! - [`TextSchema`] derives the definitions of tables from all DDLs.
 //! - [`rename_databases`] and [`rename_tables`] change the names in it.
 //! - [`with_exact_strings`] makes its strings independent of the SQL mode.
+//! - [`split_batch`] makes one DDL for each table of a job that creates several.
 
+mod batch;
 mod databases;
 mod effect;
 mod literals;
 mod parser;
+mod query_names;
 mod rewrite;
 mod statement;
 mod table_names;
 mod text_column;
 mod text_schema;
 mod text_table;
+mod views;
 
+pub use batch::{join_batch, split_batch, split_statements};
 pub use databases::rename_databases;
 pub use effect::StatementEffect;
 pub use literals::{strings_in, unquoted_text, with_exact_strings};
@@ -27,3 +32,5 @@ pub use rewrite::AddedPrimaryKey;
 pub use statement::Statement;
 pub use table_names::rename_tables;
 pub use text_schema::TextSchema;
+pub use views::creation_order;
+pub(crate) use views::stored_query;

@@ -1,11 +1,8 @@
 //! Renames tables, views and sequences in the text of a DDL.
 
 use super::parser::Parser;
+use super::query_names::{Edit, QueryNames, bytes_since, full_name};
 use crate::sql::{Token, backtick, tokens};
-
-/// The words that end the FROM clause of a query.
-const AFTER_FROM: [&str; 10] =
-    ["where", "group", "having", "window", "order", "limit", "union", "except", "intersect", "select"];
 
 /// A table's name in the text.
 struct Mention {
@@ -20,43 +17,48 @@ enum Role {
     Table,
     /// The grammar allows no database here.
     BareTable,
-    /// It stands in front of a column, and may be an alias.
-    Qualifier,
 }
 
 /// Replaces the names of tables. Those without a database belong to `database`. `new_name` gets each database and
 /// table. If it changes any, all names get their database.
+///
+/// The query of a view also changes if only TiDB would find its columns.
 pub fn rename_tables(
     text: &str,
     database: &str,
     new_name: impl Fn(&str, &str) -> (String, String),
 ) -> String {
     let words: Vec<Token<'_>> = tokens(text).collect();
-    let mentions: Vec<Mention> = words.split(|word| word.is_symbol(';')).flat_map(mentions).collect();
-    let (mut out, mut copied, mut has_changed) = (String::new(), 0, false);
-    for mention in &mentions {
-        let is_its_table =
-            |other: &&Mention| other.role == Role::Table && other.table.eq_ignore_ascii_case(&mention.table);
-        let named = match mention.role {
-            Role::Qualifier => mentions.iter().find(is_its_table),
-            Role::Table | Role::BareTable => Some(mention),
-        };
-        let Some(named) = named else { continue };
-        let old_database = named.database.as_deref().unwrap_or(database);
-        let (new_database, new_table) = new_name(old_database, &named.table);
-        has_changed |= new_database != old_database || new_table != named.table;
-        out.push_str(text.get(copied..mention.bytes.start).unwrap_or_default());
-        if mention.role == Role::Table {
-            out.push_str(&(backtick(&new_database) + "."));
+    let mut edits = Vec::new();
+    for statement in words.split(|word| word.is_symbol(';')) {
+        let (mentions, query) = mentions(statement);
+        for Mention { bytes, database: own_database, table, role } in mentions {
+            let old_database = own_database.as_deref().unwrap_or(database);
+            let (new_database, new_table) = new_name(old_database, &table);
+            let is_needed = new_database != old_database || new_table != table;
+            let text =
+                if role == Role::Table { full_name(&new_database, &new_table) } else { backtick(&new_table) };
+            edits.push(Edit { bytes, text, is_needed });
         }
-        out.push_str(&backtick(&new_table));
-        copied = mention.bytes.end;
+        edits.extend(QueryNames::of(query).edits(database, &new_name));
     }
-    if has_changed { out + text.get(copied..).unwrap_or_default() } else { text.to_owned() }
+    if !edits.iter().any(|edit| edit.is_needed) {
+        return text.to_owned();
+    }
+    edits.sort_by_key(|edit| (edit.bytes.start, edit.bytes.end));
+    let mut renamed = String::with_capacity(text.len());
+    let mut copied = 0;
+    for edit in edits {
+        renamed.push_str(text.get(copied..edit.bytes.start).unwrap_or_default());
+        renamed.push_str(&edit.text);
+        copied = edit.bytes.end;
+    }
+    renamed + text.get(copied..).unwrap_or_default()
 }
 
-/// Finds the tables in one statement, in order.
-fn mentions(words: &[Token<'_>]) -> Vec<Mention> {
+/// Finds the tables in one statement, in order. If it creates a view, also returns the words of its query, whose tables
+/// are not in the list.
+fn mentions<'a>(words: &'a [Token<'a>]) -> (Vec<Mention>, &'a [Token<'a>]) {
     let mut parser = Parser { words, at: 1 };
     let is_verb = |verb: &str| words.first().is_some_and(|word| word.is_word(verb));
     let kind = if is_verb("truncate") || is_verb("rename") {
@@ -66,10 +68,10 @@ fn mentions(words: &[Token<'_>]) -> Vec<Mention> {
         parser.take_object_kind()
     };
     match kind {
-        None | Some("database") => return Vec::new(),
+        None | Some("database") => return (Vec::new(), &[]),
         Some("index") => parser.at += parser.rest().iter().take_while(|word| !word.is_word("on")).count() + 1,
         // RECOVER TABLE BY JOB.
-        Some(_) if parser.take_word("by") => return Vec::new(),
+        Some(_) if parser.take_word("by") => return (Vec::new(), &[]),
         Some(_) => parser.skip_if_exists(),
     }
     let mut found = Vec::from_iter(take_mention(&mut parser, Role::Table));
@@ -79,17 +81,17 @@ fn mentions(words: &[Token<'_>]) -> Vec<Mention> {
             found.extend(take_mention(&mut parser, role));
         }
     } else if kind == Some("view") {
-        found.extend(in_query(parser));
+        return (found, parser.rest());
     } else {
         found.extend(in_definition(parser));
     }
-    found
+    (found, &[])
 }
 
 fn take_mention(parser: &mut Parser<'_>, role: Role) -> Option<Mention> {
-    let start = parser.rest().first()?.start;
+    let first = parser.at;
     let (database, table) = parser.table()?;
-    Some(Mention { bytes: start..parser.words.get(parser.at - 1)?.end(), database, table, role })
+    Some(Mention { bytes: bytes_since(parser, first), database, table, role })
 }
 
 /// Finds the other tables in a CREATE TABLE or ALTER TABLE.
@@ -113,67 +115,6 @@ fn in_definition(mut parser: Parser<'_>) -> Vec<Mention> {
         };
     }
     found
-}
-
-/// Where a pair of brackets is in its query.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Clause {
-    /// The brackets have no query. FROM names no table in `EXTRACT(DAY FROM d)`.
-    Expression,
-    From,
-    Other,
-}
-
-/// Finds the tables in the query of a view.
-fn in_query(mut parser: Parser<'_>) -> Vec<Mention> {
-    let (mut found, mut outer, mut clause, mut table_follows) =
-        (Vec::new(), Vec::new(), Clause::Expression, false);
-    let own_names = common_table_names(parser.rest());
-    while let Some(word) = parser.rest().first() {
-        let is_dot = |at: usize| parser.rest().get(at).is_some_and(|word| word.is_symbol('.'));
-        let is_any = |keywords: &[&str]| keywords.iter().any(|keyword| word.is_word(keyword));
-        if let Some(table) = word.name().filter(|_| !is_any(&["select", "with", "dual", "lateral"])) {
-            let is_table = table_follows && (is_dot(1) || !own_names.contains(&table.to_lowercase()));
-            if is_table || is_dot(1) && is_dot(3) {
-                found.extend(take_mention(&mut parser, Role::Table));
-                table_follows = false;
-                continue;
-            } else if is_dot(1) {
-                found.push(Mention {
-                    bytes: word.start..word.end(),
-                    database: None,
-                    table,
-                    role: Role::Qualifier,
-                });
-            }
-        }
-        parser.at += 1;
-        if word.is_symbol('(') {
-            outer.push(clause);
-            clause = if table_follows { Clause::From } else { Clause::Expression };
-            continue;
-        }
-        clause = match clause {
-            _ if word.is_symbol(')') => outer.pop().unwrap_or(Clause::Other),
-            _ if is_any(&AFTER_FROM) || word.is_word("with") => Clause::Other,
-            Clause::Other if word.is_word("from") => Clause::From,
-            clause => clause,
-        };
-        table_follows =
-            clause == Clause::From && (word.is_symbol(',') || is_any(&["from", "join", "straight_join"]));
-    }
-    found
-}
-
-/// The names that `WITH name [(columns)] AS (…)` defines, in lower case.
-fn common_table_names(words: &[Token<'_>]) -> Vec<String> {
-    let name_at = |at| {
-        let mut parser = Parser { words, at };
-        let name = parser.take_name()?;
-        parser.take_brackets();
-        (parser.take_word("as") && parser.take_mark('(')).then(|| name.to_lowercase())
-    };
-    (0..words.len()).filter_map(name_at).collect()
 }
 
 #[cfg(test)]
@@ -218,7 +159,7 @@ mod tests {
             ("FLASHBACK TABLE t TO u", "FLASHBACK TABLE D.T TO u"),
             (
                 "CREATE VIEW v AS SELECT t.a, s.t.b, s.t, EXTRACT(DAY FROM t) FROM (u s JOIN w), t ORDER BY a, t",
-                "CREATE VIEW s.v AS SELECT T.a, D.T.b, s.t, EXTRACT(DAY FROM t) FROM (s.u s JOIN s.w), D.T ORDER BY a, t",
+                "CREATE VIEW s.v AS SELECT t.a, t.b, s.t, EXTRACT(DAY FROM t) FROM (s.u s JOIN s.w), D.T AS t ORDER BY a, t",
             ),
             (
                 "CREATE VIEW v AS WITH c (a) AS (SELECT 1.5 FROM t) SELECT c.a FROM c, (SELECT 1, t FROM t) x",
@@ -227,5 +168,39 @@ mod tests {
         ] {
             assert_eq!(rename_tables(text, "s", new_name).replace('`', ""), expected);
         }
+    }
+
+    #[test]
+    fn each_name_in_a_view_keeps_its_meaning() {
+        let new_name = |database: &str, table: &str| match table.to_lowercase().as_str() {
+            "t" if database == "s" => ("D".to_owned(), "T2".to_owned()),
+            "orders" => (database.to_owned(), "orders".to_owned()),
+            _ => (database.to_owned(), table.to_owned()),
+        };
+        for (query, expected) in [
+            ("SELECT t.a FROM t AS t", "SELECT t.a FROM D.T2 AS t"),
+            ("SELECT t.a FROM (SELECT a FROM t) t", "SELECT t.a FROM (SELECT a FROM D.T2 AS t) t"),
+            ("SELECT t.a FROM t PARTITION (p) WHERE 1", "SELECT t.a FROM D.T2 PARTITION (p) AS t WHERE 1"),
+            // SHOW CREATE VIEW puts a database in front of aliases.
+            ("SELECT s.d.a FROM (SELECT a FROM u) AS d", "SELECT d.a FROM (SELECT a FROM s.u) AS d"),
+            (
+                "SELECT O.a, ORDERS.from FROM u o, ORDERS",
+                "SELECT o.a, ORDERS.from FROM s.u o, s.orders AS ORDERS",
+            ),
+            (
+                "WITH t AS (SELECT * FROM t) SELECT T.* FROM T",
+                "WITH T AS (SELECT * FROM D.T2 AS T) SELECT T.* FROM T",
+            ),
+            (
+                "WITH RECURSIVE t AS (SELECT 1 UNION SELECT 1 FROM t) SELECT 1 FROM t, s.t x",
+                "WITH RECURSIVE t AS (SELECT 1 UNION SELECT 1 FROM t) SELECT 1 FROM t, D.T2 x",
+            ),
+            ("SELECT s.t.a FROM s.t JOIN o.t ON o.t.a = 1", "SELECT D.T2.a FROM D.T2 JOIN o.t ON o.t.a = 1"),
+        ] {
+            let renamed = rename_tables(&format!("CREATE VIEW v AS {query}"), "s", new_name).replace('`', "");
+            assert_eq!(renamed, format!("CREATE VIEW s.v AS {expected}"));
+        }
+        let plain = "CREATE VIEW v AS SELECT s.u.a, x.b FROM u JOIN w x USING (a)";
+        assert_eq!(rename_tables(plain, "s", new_name), plain);
     }
 }

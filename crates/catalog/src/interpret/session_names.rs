@@ -1,22 +1,48 @@
-//! Adds to a DDL's text what it took from its session: databases, and the meaning of backslashes.
+//! Adds to a DDL's text what it took from its session: databases, and the meaning of backslashes. Gives the names in a view
+//! the spelling of their tables.
 //!
 //! A job names only the database of the object that it changes, and readers run the text there. If the session was in
 //! another database, a name without a database would mean another table.
 
 use std::collections::HashSet;
 
-use serde_json::Value as Json;
-
 use super::state::State;
-use crate::ddl::{strings_in, with_exact_strings};
+use crate::ddl::{join_batch, rename_tables, split_batch, stored_query, strings_in, with_exact_strings};
 use crate::sql::{Token, TokenKind, backtick, tokens};
 use crate::{Ddl, SchemaChange, Table, TableKind, TableRef, comment_tidb_clauses};
 
 /// Makes the text of a DDL independent of its session.
 pub(super) fn complete_text(ddl: &mut Ddl, state: &State) {
     restore_backslashes(ddl);
+    match split_batch(ddl) {
+        Some(mut parts) => {
+            parts
+                .iter_mut()
+                .filter(|part| !part.query.is_empty())
+                .for_each(|part| resolve_names(part, state));
+            join_batch(ddl, parts);
+        }
+        None => resolve_names(ddl, state),
+    }
+}
+
+fn resolve_names(ddl: &mut Ddl, state: &State) {
     if let Some(text) = qualified_text(ddl, state) {
         ddl.query = text;
+    }
+    if let [SchemaChange::CreateTable(view) | SchemaChange::AlterTable { after: view, .. }] =
+        ddl.changes.as_slice()
+        && view.table.kind == TableKind::View
+    {
+        // TiDB finds a table in any letter case, but MySQL does not.
+        let spelling = |database: &str, table: &str| {
+            let mut named = state.tables_named(table);
+            match named.find(|found| found.schema.to_lowercase() == database.to_lowercase()) {
+                Some(found) => (found.schema.to_string(), found.table.name.clone()),
+                None => (database.to_owned(), table.to_owned()),
+            }
+        };
+        ddl.query = rename_tables(&ddl.query, &view.schema, spelling);
     }
 }
 
@@ -91,9 +117,8 @@ fn has_same_shape(a: &Table, b: &Table) -> bool {
 /// Replaces the query of a view by the one that TiDB has stored, if the text depends on the session: on its database, or on
 /// how its `sql_mode` reads `"` and `||`. The stored query has neither dependence.
 fn view_text(ddl: &Ddl, words: &[Token<'_>], view: &TableRef) -> Option<String> {
-    let json: Json = serde_json::from_slice(&view.table.json).ok()?;
-    let query = json.get("view")?.get("view_select")?.as_str()?;
-    let stored: Vec<Token<'_>> = tokens(query).collect();
+    let query = stored_query(&view.table)?;
+    let stored: Vec<Token<'_>> = tokens(&query).collect();
     let qualified_names = |words: &[Token<'_>]| -> Vec<(String, String)> {
         let pairs = words.windows(3).filter(|pair| pair[1].is_symbol('.'));
         pairs

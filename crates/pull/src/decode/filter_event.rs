@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use binlog_catalog::ddl::{join_batch, split_batch};
 use binlog_catalog::{Event, SchemaChange, TableFilter, TableRef};
 
 /// Returns what the filter leaves of an event. None: nothing is left. This also drops a DDL without changes, which a sink does not need.
@@ -22,7 +23,14 @@ pub fn filter_event(event: Event, filter: &TableFilter) -> Option<Event> {
         }
         Event::Ddl(mut ddl) => {
             let all_changes = std::mem::take(&mut ddl.changes);
+            let count = all_changes.len();
             ddl.changes = all_changes.into_iter().flat_map(|change| filter_change(change, filter)).collect();
+            // Files and messages have the text, so it must not create the other tables of a batch.
+            if ddl.changes.len() < count
+                && let Some(parts) = split_batch(&ddl)
+            {
+                join_batch(&mut ddl, parts);
+            }
             (!ddl.changes.is_empty()).then_some(Event::Ddl(ddl))
         }
     }
@@ -80,4 +88,37 @@ fn filter_change(change: SchemaChange, filter: &TableFilter) -> Vec<SchemaChange
 
 fn full_name(table: &TableRef) -> String {
     format!("{}.{}", table.schema, table.table.name)
+}
+
+#[cfg(test)]
+mod tests {
+    use binlog_catalog::meta::job_type;
+    use binlog_catalog::{Ddl, Table};
+    use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs};
+
+    use super::*;
+
+    #[test]
+    fn the_text_of_a_batch_creates_only_the_selected_tables() {
+        let create = |name: &str| {
+            let table = Arc::new(Table { name: name.to_owned(), ..Table::default() });
+            SchemaChange::CreateTable(TableRef { schema: "d".into(), table })
+        };
+        let batch = Ddl {
+            start_ts: StartTs::new(1),
+            commit_ts: CommitTs::new(2),
+            job_id: JobId(1),
+            job_type: job_type::CREATE_TABLES,
+            schema: "d".to_owned(),
+            schema_version: SchemaVersion(1),
+            query: "CREATE TABLE secret (a INT);CREATE TABLE t (a INT);".to_owned(),
+            user_query: String::new(),
+            zone: None,
+            changes: vec![create("secret"), create("t")],
+            early_index_drop: false,
+        };
+        let filter = TableFilter::new(&[], &[("d".to_owned(), "t".to_owned())], &[], &[]).unwrap();
+        let Some(Event::Ddl(left)) = filter_event(Event::Ddl(batch), &filter) else { panic!("no DDL") };
+        assert_eq!(left.query, "CREATE TABLE t (a INT);");
+    }
 }

@@ -41,5 +41,4 @@ pub use sqlite::sqlite_rename;
 pub(crate) use sqlite::{is_wide_number, row_id};
 pub(crate) use sqlite_copy::{TableCopy, ValueSource};
 pub(crate) use statement::DdlStatement;
-pub(crate) use statement_text::split_statements;
 pub(crate) use unknown_rows::unknown_rows;

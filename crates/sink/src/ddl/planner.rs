@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use binlog_catalog::ddl::{split_batch, with_exact_strings};
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Column, Ddl, SchemaChange, TableKind, TableRef};
 use binlog_database::DbKind;
@@ -28,10 +29,26 @@ pub(crate) fn plan(
     may_have_run: bool,
     warnings: &mut WarnOnce,
 ) -> Result<Vec<DdlStatement>, Error> {
+    let ddl = Ddl { query: with_exact_strings(&ddl.query, &ddl.changes), ..ddl.clone() };
+    let mut statements = Vec::new();
+    for part in split_batch(&ddl).unwrap_or_else(|| vec![ddl]) {
+        statements.extend(plan_one(dialect, &part, bin, may_have_run, warnings)?);
+    }
+    Ok(statements)
+}
+
+fn plan_one(
+    dialect: &Dialect,
+    ddl: &Ddl,
+    bin: &BinContents,
+    may_have_run: bool,
+    warnings: &mut WarnOnce,
+) -> Result<Vec<DdlStatement>, Error> {
     let mut planner = Planner { dialect, ddl, bin, may_have_run, warnings, statements: Vec::new() };
     // An early index drop does not come from the source, so it has no original text.
     if dialect.kind == DbKind::TiDb
         && !ddl.early_index_drop
+        && !(ddl.job_type == job_type::CREATE_TABLE && ddl.query.is_empty())
         && needs_original_text(&ddl.changes)
         && !adds_computed_default(ddl)
         && !(dialect.expects_repairs && creates_without_text(ddl))
@@ -115,6 +132,7 @@ impl Planner<'_> {
             location: self.location_of(schema, table),
             default_schema: None,
             skip_if_refused: false,
+            creates_view: false,
             required_table: None,
             time_zone: None,
             sql_modes: Vec::new(),
@@ -278,13 +296,22 @@ impl Planner<'_> {
                 format!("{object} `{schema}`.`{name}` is not created: {destination} does not support it");
             return self.warnings.report_omission(warning);
         }
-        let default_schema = Some(self.ddl.schema.clone()).filter(|s| !s.is_empty());
         let statement = self.new_statement(&table.schema, &table.table.name, self.ddl.query.clone());
-        self.statements.push(DdlStatement { default_schema, skip_if_refused: true, ..statement });
+        self.statements.push(DdlStatement {
+            // The job has the name of the database in lower case.
+            default_schema: Some(table.schema.to_string()),
+            skip_if_refused: true,
+            creates_view: table.table.kind == TableKind::View,
+            ..statement
+        });
     }
 
     fn alter_table(&mut self, before: &TableRef, after: &TableRef) -> Result<(), Error> {
         if after.table.kind != TableKind::Table {
+            // For TiDB, a name in another letter case is the same view.
+            if before.table.name != after.table.name {
+                self.drop_table(before);
+            }
             self.use_original_text(after);
             return Ok(());
         }

@@ -15,6 +15,8 @@ pub(crate) struct DdlStatement {
     pub(crate) default_schema: Option<String>,
     /// If the server refuses the statement, log it and continue.
     pub(crate) skip_if_refused: bool,
+    /// If the server refuses the statement, the view at `location` is in doubt.
+    pub(crate) creates_view: bool,
     /// If this table does not exist, skip the statement. The name has the format of `sqlite_table_name`.
     pub(crate) required_table: Option<String>,
     /// Time zone that the session needs for this statement. `None`: UTC.

@@ -8,11 +8,9 @@
 //! - It turns TTL off, because the binlogs contain the rows that TTL deletes in the source.
 //! - It recovers a table by its name, and not by a job ID, because the destination has other job IDs.
 //! - It makes [zoned columns](super::zoned_columns) plain ones.
-//! - It splits a batch of CREATE TABLE statements, because a table filter may exclude some of them.
 
-use binlog_catalog::ddl::with_exact_strings;
 use binlog_catalog::sql::{Token, TokenKind, tokens};
-use binlog_catalog::{Column, Ddl, SchemaChange, TableRef, tp};
+use binlog_catalog::{Column, Ddl, SchemaChange, TableKind, TableRef, tp};
 use binlog_database::names::mysql_table;
 use binlog_types::Zone;
 
@@ -23,50 +21,34 @@ use super::sql_modes;
 use super::statement::DdlStatement;
 use super::zoned_columns::{as_plain_columns, is_zoned, plain_warning};
 
-/// TiDB's job type for a batch of CREATE TABLE statements. The backup tool BR restores tables like this.
-const CREATE_TABLES: u8 = 60;
 /// TiDB's job type for `SET TIFLASH REPLICA`. The sink skips it if the destination has too few TiFlash nodes.
 const SET_TIFLASH_REPLICA: u8 = 30;
 
 impl Planner<'_> {
     /// Plans the original text of the DDL, changed as listed at the top of this file.
     pub(super) fn plan_original_text(&mut self) {
-        let ddl = &Ddl { query: with_exact_strings(&self.ddl.query, &self.ddl.changes), ..self.ddl.clone() };
-        let time_zone = self.time_zone();
-        if ddl.job_type != CREATE_TABLES {
-            // FLASHBACK DATABASE creates the database. It does not exist yet, so the session cannot select it first.
-            let creates_database = ddl.changes.iter().any(|c| matches!(c, SchemaChange::CreateDatabase(_)));
-            let has_schema = !ddl.schema.is_empty() && !creates_database;
-            let default_schema = has_schema.then(|| ddl.schema.clone());
-            let Some(mut text) = adapted_text(ddl) else { return };
-            if let [SchemaChange::CreateTable(table)] = ddl.changes.as_slice() {
-                text = self.with_plain_zoned_columns(&text, table);
-            }
-            let statement = self.new_statement(&ddl.schema.as_str().into(), "", text);
-            let skip_if_refused = ddl.job_type == SET_TIFLASH_REPLICA;
-            let statement = DdlStatement {
-                default_schema,
-                time_zone,
-                sql_modes: sql_modes::of(ddl),
-                skip_if_refused,
-                ..statement
-            };
-            return self.statements.push(statement);
+        let ddl = self.ddl;
+        // FLASHBACK DATABASE creates the database. It does not exist yet, so the session cannot select it first.
+        let creates_database = ddl.changes.iter().any(|c| matches!(c, SchemaChange::CreateDatabase(_)));
+        let has_schema = !ddl.schema.is_empty() && !creates_database;
+        let Some(mut text) = adapted_text(ddl) else { return };
+        if let [SchemaChange::CreateTable(table)] = ddl.changes.as_slice() {
+            text = self.with_plain_zoned_columns(&text, table);
         }
-        let texts = split_statements(&ddl.query);
-        for change in &ddl.changes {
-            let SchemaChange::CreateTable(table) = change else { continue };
-            let creates_table =
-                |text: &&&str| created_table(text).is_some_and(|name| is_table_name(&name, table));
-            let Some(text) = texts.iter().find(creates_table) else {
-                self.create_table(table);
-                continue;
-            };
-            let default_schema = Some(table.schema.to_string());
-            let text = self.with_plain_zoned_columns(&with_ttl_off(text), table);
-            let statement = self.new_statement(&table.schema, &table.table.name, text);
-            self.statements.push(DdlStatement { default_schema, time_zone: time_zone.clone(), ..statement });
-        }
+        let view =
+            ddl.changes.iter().flat_map(SchemaChange::tables).rfind(|t| t.table.kind == TableKind::View);
+        let statement = match view {
+            Some(view) => self.new_statement(&view.schema, &view.table.name, text),
+            None => self.new_statement(&ddl.schema.as_str().into(), "", text),
+        };
+        self.statements.push(DdlStatement {
+            default_schema: has_schema.then(|| ddl.schema.clone()),
+            time_zone: self.time_zone(),
+            sql_modes: sql_modes::of(ddl),
+            skip_if_refused: ddl.job_type == SET_TIFLASH_REPLICA,
+            creates_view: view.is_some(),
+            ..statement
+        });
     }
 
     fn with_plain_zoned_columns(&mut self, text: &str, table: &TableRef) -> String {
@@ -89,10 +71,6 @@ impl Planner<'_> {
     }
 }
 
-fn is_table_name(name: &str, table: &TableRef) -> bool {
-    name.to_lowercase() == table.table.name.to_lowercase()
-}
-
 /// Returns the text of the DDL for the destination. `None`: nothing is left to do.
 fn adapted_text(ddl: &Ddl) -> Option<String> {
     let head: Vec<Token<'_>> = tokens(&ddl.query).take(4).collect();
@@ -106,35 +84,6 @@ fn adapted_text(ddl: &Ddl) -> Option<String> {
             without_missing_index_drops(&ddl.query, &before.table).map(|text| with_ttl_off(&text))
         }
         _ => Some(with_ttl_off(&ddl.query)),
-    }
-}
-
-pub(crate) fn split_statements(text: &str) -> Vec<&str> {
-    let semicolons = tokens(text).filter(|t| t.is_symbol(';'));
-    let (mut statements, mut start) = (Vec::new(), 0);
-    for (end, next_start) in semicolons.map(|t| (t.start, t.end())).chain([(text.len(), text.len())]) {
-        statements.push(text.get(start..end).unwrap_or_default().trim());
-        start = next_start;
-    }
-    statements.retain(|text| !text.is_empty());
-    statements
-}
-
-/// Returns the name of the table that a CREATE TABLE statement creates, without its database.
-fn created_table(statement: &str) -> Option<String> {
-    let tokens: Vec<Token<'_>> = tokens(statement).collect();
-    let mut rest = tokens.as_slice();
-    for keyword in ["create", "table", "if", "not", "exists"] {
-        match rest.split_first() {
-            Some((first, after)) if first.is_word(keyword) => rest = after,
-            _ if keyword == "if" => break,
-            _ => return None,
-        }
-    }
-    match rest {
-        [_, dot, table, ..] if dot.is_symbol('.') => table.name(),
-        [table, ..] => table.name(),
-        [] => None,
     }
 }
 
@@ -234,6 +183,7 @@ fn parse_seconds(text: &str) -> Option<i64> {
 mod tests {
     use std::sync::Arc;
 
+    use binlog_catalog::meta::job_type::CREATE_TABLES;
     use binlog_catalog::{ColumnType, TableBuilder};
     use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, TableId};
 

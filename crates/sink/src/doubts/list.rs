@@ -83,6 +83,12 @@ impl Entry {
             SchemaChange::RenameTable { before, after } if self.is_about(before) => {
                 Some(vec![self.moved_to(after, ddl)])
             }
+            // A new definition gets its own doubt if the destination refuses it, too.
+            SchemaChange::AlterTable { before, .. }
+                if self.doubt.cause == DoubtCause::View && self.is_about(before) =>
+            {
+                Some(Vec::new())
+            }
             SchemaChange::DropTable(table) if self.is_about(table) => Some(vec![dropped(table)]),
             SchemaChange::DropDatabase { tables, .. } => {
                 tables.iter().find(|table| self.is_about(table)).map(|table| vec![dropped(table)])

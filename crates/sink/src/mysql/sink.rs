@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use binlog_catalog::meta::job_type;
 use binlog_catalog::{Ddl, Event, SchemaChange, SequenceValue, Table, TableRef, Transaction, doubt_about};
 use binlog_database::error_class::{ErrorClass, classify};
 use binlog_database::server_identity::ServerInstance;
@@ -12,7 +13,6 @@ use binlog_types::{CommitTs, DoubtCause, RecordId, TableId};
 use crate::ddl::recycle_bin::BinContents;
 use crate::ddl::scope::DdlScope;
 use crate::dml::batch::{Batch, KeyedTable, same_definition, split_at_table_changes};
-use crate::dml::ordered_change::{self, OrderedChange};
 use crate::mysql::session::columns::DestinationColumns;
 use crate::mysql::session::free_connections;
 use crate::mysql::session::server::Server;
@@ -25,8 +25,9 @@ use crate::mysql::work::apply::StatementWriter;
 use crate::mysql::work::ddl::DdlRun;
 use crate::mysql::work::job::{Job, PlannedJob};
 use crate::mysql::work::pipeline::Pipeline;
-use crate::mysql::work::progress_transaction::{self, MAX_KEYLESS_BYTES, ProgressTransaction, TxnPart};
+use crate::mysql::work::progress_transaction::MAX_KEYLESS_BYTES;
 use crate::mysql::work::row_statement::{Limits, OnDuplicate, RowStatement};
+use crate::mysql::work::transactions::{merge_into_transaction, plan_keyless};
 use crate::position::{RowProgress, record_of};
 use crate::schedule::Claim;
 use crate::sql::layout::Layout;
@@ -250,9 +251,14 @@ impl MySqlSink {
     }
 
     fn plan_ddl(&mut self, ddl: &Ddl, record: RecordId, jobs: &mut Vec<PlannedJob>) -> Result<(), Error> {
-        let (earlier_intent, unsure) = (self.earlier_intent(record), self.is_unsure(ddl));
+        let mut earlier_intent = self.earlier_intent(record);
+        let unsure = self.is_unsure(ddl);
         if earlier_intent.is_some_and(|intent| intent.is_done) {
             return Ok(());
+        }
+        if ddl.job_type == job_type::CREATE_TABLES {
+            // An earlier release may have run the statements in another order. Each of them can be repeated.
+            earlier_intent.iter_mut().for_each(|intent| intent.finished_statements = 0);
         }
         // After a restart, an early index drop may be emitted again, ahead of a different record. Skip it if a later
         // DDL of the table has finished, because the index name may now refer to a new index.
@@ -436,60 +442,4 @@ fn name_and_definition<'a>(table: &'a KeyedTable<'_>) -> Option<(TableName, &'a 
         KeyedTable::OneByOne(changes) => &changes.first()?.layout,
     };
     Some((TableName::of(&layout.table), &layout.table.table))
-}
-
-/// Plans the changes of keyless tables, in transactions of about `max_bytes`.
-pub(crate) fn plan_keyless(
-    changes: &[OrderedChange<'_>],
-    max_bytes: usize,
-    limits: Limits,
-    jobs: &mut Vec<PlannedJob>,
-) -> Result<(), Error> {
-    for chunk in ordered_change::split(changes, max_bytes) {
-        let Some(last) = chunk.last() else { continue };
-        let mut names: Vec<TableName> = Vec::new();
-        for row in chunk {
-            let name = TableName::of(&row.layout.table);
-            if !names.contains(&name) {
-                names.push(name);
-            }
-        }
-        let transaction = ProgressTransaction {
-            parts: progress_transaction::plan_parts(chunk, limits)?,
-            location: last.layout.location_at(last.commit_ts),
-            progress_after: Some(last.progress_after),
-        };
-        jobs.push((Job::ProgressTransaction(transaction), Claim::KeylessTables(names)));
-    }
-    Ok(())
-}
-
-/// Merges all row changes into one transaction.
-fn merge_into_transaction(
-    jobs: Vec<Job>,
-    keyless: &[OrderedChange<'_>],
-    limits: Limits,
-) -> Result<Option<PlannedJob>, Error> {
-    let mut parts = Vec::new();
-    let mut location = None;
-    for job in jobs {
-        match job {
-            Job::Rows(statement) => {
-                location = Some(statement.location.clone());
-                parts.push(TxnPart::Insert(statement));
-            }
-            Job::SingleRows(statements) => {
-                location = statements.last().map(|statement| statement.location.clone()).or(location);
-                parts.extend(statements.into_iter().map(TxnPart::SingleRow));
-            }
-            Job::Fence | Job::ProgressTransaction(_) | Job::Ddl(_) => {}
-        }
-    }
-    let progress_after = keyless.last().map(|change| change.progress_after);
-    if let Some(last_change) = keyless.last() {
-        parts.extend(progress_transaction::plan_parts(keyless, limits)?);
-        location = Some(last_change.layout.location_at(last_change.commit_ts));
-    }
-    let transaction = location.map(|location| ProgressTransaction { parts, location, progress_after });
-    Ok(transaction.map(|transaction| (Job::ProgressTransaction(transaction), Claim::Everything)))
 }

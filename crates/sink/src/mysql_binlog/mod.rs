@@ -10,6 +10,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use binlog_catalog::ddl::split_statements;
 use binlog_catalog::{Ddl, Event, SchemaChange, TableKind, Transaction};
 use binlog_formats::files::WriterOptions;
 use binlog_formats::mysql_binlog::event::Query;
@@ -21,9 +22,9 @@ use self::rows::RowEvents;
 pub use self::state::Identity;
 use self::state::{DdlState, State};
 pub use crate::ddl::numbering::Numbering;
+use crate::ddl::plan;
 use crate::ddl::recycle_bin::{BinContents, RecycleBin};
 pub use crate::ddl::shown::Definitions;
-use crate::ddl::{plan, split_statements};
 use crate::error::Error;
 use crate::position::Checkpoint;
 use crate::warn_once::WarnOnce;

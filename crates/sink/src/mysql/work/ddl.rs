@@ -146,6 +146,13 @@ impl DdlRun {
                     return Err(with_statement(error));
                 }
             }
+            if statement.creates_view && !code_in(&ALREADY_DONE) && classify(&error) == ErrorClass::Permanent
+            {
+                let why = server_message_without_values(&error.to_string()).to_string();
+                let reason = format!("the destination refuses to create this view: {why}");
+                connection.doubts.add_at(&statement.location, DoubtCause::View, reason);
+                return Ok(false);
+            }
             let may_have_nothing_to_do = unsure || statement.required_table.is_some();
             if code_in(&ALREADY_DONE) || (may_have_nothing_to_do && code_in(&MISSING_OBJECT)) {
                 tracing::warn!(location = %statement.location, statement = statement.sql, %error, "skipped a DDL that is already done");

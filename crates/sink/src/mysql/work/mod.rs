@@ -9,3 +9,4 @@ pub(crate) mod mass_delete;
 pub(crate) mod pipeline;
 pub(crate) mod progress_transaction;
 pub(crate) mod row_statement;
+pub(crate) mod transactions;

@@ -1,0 +1,326 @@
+//! Finds the names in the query of a view, and what each of them stands for.
+//!
+//! TiDB ignores the case of tables and aliases, and accepts a database in front of an alias. MySQL does neither. And a
+//! route changes the name of a table, but not that of an alias with the same name.
+//!
+//! So no column is made to follow its table to a new name. A renamed table gets its old name as an alias instead, and each
+//! name keeps its meaning in every subquery.
+
+use std::collections::HashMap;
+use std::ops::Range;
+
+use super::parser::{Parser, closing_bracket};
+use crate::sql::{Token, backtick};
+
+/// The words that end the FROM clause of a query.
+const AFTER_FROM: [&str; 11] = [
+    "where",
+    "group",
+    "having",
+    "window",
+    "order",
+    "limit",
+    "union",
+    "except",
+    "intersect",
+    "select",
+    "with",
+];
+/// The further words that can follow a table, and are no alias.
+const AFTER_TABLE: [&str; 17] = [
+    "on",
+    "using",
+    "join",
+    "straight_join",
+    "left",
+    "right",
+    "inner",
+    "cross",
+    "natural",
+    "full",
+    "use",
+    "force",
+    "ignore",
+    "for",
+    "lock",
+    "into",
+    "tablesample",
+];
+
+/// A replacement in the text.
+#[derive(Debug)]
+pub(super) struct Edit {
+    pub(super) bytes: Range<usize>,
+    pub(super) text: String,
+    /// False: the text means the same without it, in every server.
+    pub(super) is_needed: bool,
+}
+
+/// A table or view after FROM or JOIN.
+#[derive(Debug)]
+pub(super) struct Source {
+    bytes: Range<usize>,
+    pub(super) database: Option<String>,
+    pub(super) table: String,
+    /// Where an alias would begin. `None`: it has one.
+    alias_place: Option<usize>,
+}
+
+/// An alias, or the name of a common table expression.
+#[derive(Debug)]
+struct LocalName {
+    bytes: Range<usize>,
+    name: String,
+}
+
+/// What stands in front of a column: `name.` or `database.name.`.
+#[derive(Debug)]
+struct Qualifier {
+    bytes: Range<usize>,
+    database: Option<String>,
+    name: String,
+}
+
+/// A common table expression.
+struct CommonTable {
+    name: LocalName,
+    /// The positions of the tokens in which its name hides a table.
+    scope: Range<usize>,
+}
+
+/// Where a pair of brackets is in its query.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Clause {
+    /// The brackets have no query. FROM names no table in `EXTRACT(DAY FROM d)`.
+    Expression,
+    From,
+    Other,
+}
+
+/// An open bracket.
+struct Bracket {
+    outer: Clause,
+    /// Whether it stands in the place of a table, so that an alias may follow it.
+    is_table: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct QueryNames {
+    pub(super) sources: Vec<Source>,
+    local_names: Vec<LocalName>,
+    qualifiers: Vec<Qualifier>,
+}
+
+fn is_any(word: &Token<'_>, keywords: &[&str]) -> bool {
+    keywords.iter().any(|keyword| word.is_word(keyword))
+}
+
+impl QueryNames {
+    pub(super) fn of(words: &[Token<'_>]) -> Self {
+        let common_tables = common_tables(words);
+        let mut names = QueryNames::default();
+        let mut parser = Parser { words, at: 0 };
+        let mut brackets = Vec::new();
+        let mut clause = Clause::Expression;
+        let mut table_follows = false;
+        while let Some(word) = parser.rest().first() {
+            let is_name = word.name().is_some() && !is_any(word, &["select", "with", "dual", "lateral"]);
+            if is_name && table_follows {
+                names.take_source(&mut parser, &common_tables);
+                table_follows = false;
+                continue;
+            }
+            if is_name && names.take_qualifier(&mut parser) {
+                continue;
+            }
+            parser.at += 1;
+            if word.is_symbol('(') {
+                brackets.push(Bracket { outer: clause, is_table: table_follows });
+                clause = if table_follows { Clause::From } else { Clause::Expression };
+                continue;
+            }
+            if word.is_symbol(')') {
+                let bracket = brackets.pop().unwrap_or(Bracket { outer: Clause::Other, is_table: false });
+                clause = bracket.outer;
+                if bracket.is_table {
+                    names.take_alias(&mut parser);
+                }
+            } else if is_any(word, &AFTER_FROM) {
+                clause = Clause::Other;
+            } else if clause == Clause::Other && word.is_word("from") {
+                clause = Clause::From;
+            }
+            table_follows = clause == Clause::From
+                && (word.is_symbol(',') || is_any(word, &["from", "join", "straight_join", "lateral"]));
+        }
+        names.local_names.extend(common_tables.into_iter().map(|common| common.name));
+        names
+    }
+
+    /// Reads `[database.]table [PARTITION (…)] [[AS] alias]`.
+    fn take_source(&mut self, parser: &mut Parser<'_>, common_tables: &[CommonTable]) {
+        let first = parser.at;
+        let name = parser.table();
+        let bytes = bytes_since(parser, first);
+        let Some((database, table)) = name else { return };
+        if parser.take_word("partition") {
+            parser.take_brackets();
+        }
+        let end = bytes_since(parser, first).end;
+        let has_alias = self.take_alias(parser);
+        let is_common = |common: &CommonTable| {
+            common.scope.contains(&first) && common.name.name.to_lowercase() == table.to_lowercase()
+        };
+        if database.is_none() && common_tables.iter().any(is_common) {
+            self.local_names.push(LocalName { bytes, name: table });
+        } else {
+            self.sources.push(Source { bytes, database, table, alias_place: (!has_alias).then_some(end) });
+        }
+    }
+
+    /// Returns whether there is an alias.
+    fn take_alias(&mut self, parser: &mut Parser<'_>) -> bool {
+        parser.take_word("as");
+        let next =
+            parser.rest().first().filter(|word| !is_any(word, &AFTER_FROM) && !is_any(word, &AFTER_TABLE));
+        let Some((word, name)) = next.and_then(|word| Some((word, word.name()?))) else { return false };
+        self.local_names.push(LocalName { bytes: word.start..word.end(), name });
+        parser.at += 1;
+        true
+    }
+
+    /// Reads `[database.]name.column`. Returns false, and reads nothing, if something else comes next.
+    fn take_qualifier(&mut self, parser: &mut Parser<'_>) -> bool {
+        let (database, name, length) = match parser.rest() {
+            [database, dot, name, second, ..] if dot.is_symbol('.') && second.is_symbol('.') => {
+                (database.name(), name, 3)
+            }
+            [name, dot, ..] if dot.is_symbol('.') => (None, name, 1),
+            _ => return false,
+        };
+        let first = parser.at;
+        parser.at += length;
+        let bytes = bytes_since(parser, first);
+        self.qualifiers.extend(name.name().map(|name| Qualifier { bytes, database, name }));
+        // The column may have the name of a keyword.
+        parser.at += 2;
+        true
+    }
+
+    /// Returns the edits that give the tables their new names. Those without a database belong to `database`.
+    pub(super) fn edits(
+        &self,
+        database: &str,
+        new_name: impl Fn(&str, &str) -> (String, String),
+    ) -> Vec<Edit> {
+        // The one spelling of each name that can stand in front of a column.
+        let mut spellings: HashMap<String, &str> = HashMap::new();
+        let unaliased = || self.sources.iter().filter(|source| source.alias_place.is_some());
+        for name in
+            self.local_names.iter().map(|local| &local.name).chain(unaliased().map(|source| &source.table))
+        {
+            spellings.entry(name.to_lowercase()).or_insert(name);
+        }
+        let spelling = |name: &str| spellings.get(&name.to_lowercase()).copied();
+        let is_same = |a: &str, b: &str| a.to_lowercase() == b.to_lowercase();
+        let database_of = |source: &Source| source.database.clone().unwrap_or_else(|| database.to_owned());
+        let tables_named =
+            |name: &str| unaliased().filter(|source| is_same(&source.table, name)).collect::<Vec<_>>();
+        // Only their databases tell two tables of one name apart. They cannot both get that name as an alias.
+        let needs_database = |name: &str| {
+            let tables = tables_named(name);
+            tables.windows(2).any(|pair| !is_same(&database_of(pair[0]), &database_of(pair[1])))
+                && self
+                    .qualifiers
+                    .iter()
+                    .any(|qualifier| qualifier.database.is_some() && is_same(&qualifier.name, name))
+        };
+
+        let mut edits = Vec::new();
+        for source in &self.sources {
+            let old_database = database_of(source);
+            let (new_database, new_table) = new_name(&old_database, &source.table);
+            let is_needed = new_database != old_database || new_table != source.table;
+            edits.push(Edit {
+                bytes: source.bytes.clone(),
+                text: full_name(&new_database, &new_table),
+                is_needed,
+            });
+            let is_used = self.qualifiers.iter().any(|qualifier| is_same(&qualifier.name, &source.table));
+            if let Some((place, alias)) = source.alias_place.zip(spelling(&source.table))
+                && is_used
+                && alias != new_table
+                && !needs_database(&source.table)
+            {
+                edits.push(Edit {
+                    bytes: place..place,
+                    text: format!(" AS {}", backtick(alias)),
+                    is_needed: true,
+                });
+            }
+        }
+        for LocalName { bytes, name } in &self.local_names {
+            if let Some(spelling) = spelling(name).filter(|spelling| spelling != name) {
+                edits.push(Edit { bytes: bytes.clone(), text: backtick(spelling), is_needed: true });
+            }
+        }
+        for Qualifier { bytes, database, name } in &self.qualifiers {
+            // A number such as 1.5 looks like a column, too.
+            let Some(spelling) = spelling(name) else { continue };
+            let bytes = bytes.clone();
+            edits.push(match database {
+                Some(database) if needs_database(name) => {
+                    let (new_database, new_table) = new_name(database, name);
+                    let is_needed = new_database != *database || new_table != *name;
+                    Edit { bytes, text: full_name(&new_database, &new_table), is_needed }
+                }
+                Some(database) => {
+                    let is_alias = self.local_names.iter().any(|local| is_same(&local.name, name));
+                    let is_exact = tables_named(name).iter().all(|source| database_of(source) == *database);
+                    Edit {
+                        bytes,
+                        text: backtick(spelling),
+                        is_needed: is_alias || !is_exact || spelling != name,
+                    }
+                }
+                None => Edit { bytes, text: backtick(spelling), is_needed: spelling != name },
+            });
+        }
+        edits
+    }
+}
+
+pub(super) fn full_name(database: &str, table: &str) -> String {
+    format!("{}.{}", backtick(database), backtick(table))
+}
+
+/// The bytes of the tokens that the parser has read from the position `first` on.
+pub(super) fn bytes_since(parser: &Parser<'_>, first: usize) -> Range<usize> {
+    let read = parser.words.get(first..parser.at.min(parser.words.len())).unwrap_or_default();
+    read.first().zip(read.last()).map_or(0..0, |(first, last)| first.start..last.end())
+}
+
+/// Finds each `WITH [RECURSIVE] name [(columns)] AS (…), …`.
+fn common_tables(words: &[Token<'_>]) -> Vec<CommonTable> {
+    let mut found = Vec::new();
+    for with in (0..words.len()).filter(|at| words[*at].is_word("with")) {
+        let mut parser = Parser { words, at: with + 1 };
+        let end = parser.at + closing_bracket(parser.rest());
+        let is_recursive = parser.take_word("recursive");
+        loop {
+            let first = parser.at;
+            let Some(name) = parser.take_name() else { break };
+            let name = LocalName { bytes: bytes_since(&parser, first), name };
+            parser.take_brackets();
+            if !parser.take_word("as") || parser.take_brackets().is_none() {
+                break;
+            }
+            let start = if is_recursive { first } else { parser.at };
+            found.push(CommonTable { name, scope: start..end });
+            if !parser.take_mark(',') {
+                break;
+            }
+        }
+    }
+    found
+}

@@ -1,0 +1,53 @@
+//! Finds what a view reads, and an order in which a server can create views.
+
+use std::collections::HashMap;
+
+use serde_json::Value as Json;
+
+use super::query_names::QueryNames;
+use crate::sql::{Token, tokens};
+use crate::{Table, TableKind, TableRef};
+
+/// The query that TiDB has stored for a view. It depends neither on a session's database nor on its SQL mode.
+pub(crate) fn stored_query(view: &Table) -> Option<String> {
+    let json: Json = serde_json::from_slice(&view.json).ok()?;
+    Some(json.get("view")?.get("view_select")?.as_str()?.to_owned())
+}
+
+fn key(database: &str, table: &str) -> (String, String) {
+    (database.to_lowercase(), table.to_lowercase())
+}
+
+/// The tables and views that a view reads, in lower case.
+fn sources_of(view: &TableRef) -> Vec<(String, String)> {
+    let query = stored_query(&view.table).unwrap_or_default();
+    let words: Vec<Token<'_>> = tokens(&query).collect();
+    let sources = QueryNames::of(&words).sources;
+    sources
+        .iter()
+        .map(|source| key(source.database.as_deref().unwrap_or(&view.schema), &source.table))
+        .collect()
+}
+
+/// Returns the sequences, then the tables, and then each view after those that it reads.
+pub fn creation_order<'a>(objects: &[&'a TableRef]) -> Vec<&'a TableRef> {
+    let of_kind = |kind: TableKind| objects.iter().copied().filter(move |object| object.table.kind == kind);
+    let mut ordered: Vec<&TableRef> = of_kind(TableKind::Sequence).chain(of_kind(TableKind::Table)).collect();
+    let key_of = |view: &TableRef| key(&view.schema, &view.table.name);
+    let mut waiting: HashMap<_, &TableRef> =
+        of_kind(TableKind::View).map(|view| (key_of(view), view)).collect();
+    for first in of_kind(TableKind::View) {
+        // The views that wait for those after them, each with the sources that are not looked at yet.
+        let mut path = Vec::from_iter(waiting.remove(&key_of(first)).map(|view| (view, sources_of(view))));
+        while let Some((view, sources)) = path.last_mut() {
+            match sources.pop() {
+                Some(source) => path.extend(waiting.remove(&source).map(|view| (view, sources_of(view)))),
+                None => {
+                    ordered.push(*view);
+                    path.pop();
+                }
+            }
+        }
+    }
+    ordered
+}
