@@ -52,6 +52,8 @@ pub(crate) struct TableState {
     pub(crate) repairs: Vec<CommitTs>,
     /// The destination has changed values of the last copy. Another one would not be better.
     pub(crate) is_lossy: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_view: bool,
     /// Its last DDL in this run.
     #[serde(skip)]
     pub(crate) changed_at: CommitTs,

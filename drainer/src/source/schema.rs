@@ -56,6 +56,10 @@ impl Schema {
         self.objects.values().filter(has_rows).collect()
     }
 
+    pub(crate) fn views(&self) -> Vec<&TableRef> {
+        self.objects.values().filter(|object| object.table.kind == TableKind::View).collect()
+    }
+
     pub(crate) fn table(&self, name: &Name) -> Result<&TableRef, Failure> {
         self.objects.get(&name.key()).filter(has_rows).ok_or_else(|| unknown_table(name))
     }

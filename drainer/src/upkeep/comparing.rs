@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::access::Access;
 use super::progress::{Progress, show};
-use super::repairs;
+use super::{repairs, views};
 use crate::name::Name;
 use crate::source::expect_no_ddl;
 use crate::source::failure::Failure;
@@ -94,6 +94,17 @@ async fn attempt(
     }
     if schema.at <= last_ddl {
         *schema = access.schema(position).await?;
+    }
+    if context.tables.with(name, |state| state.is_view) == Some(true) {
+        // Its snapshot would hold up a DDL.
+        replica.close().await;
+        let differences = views::differences(access, &mut reader, schema, name).await?;
+        // A DDL may have dropped what the view reads.
+        return if context.tables.lock().last_ddl > last_ddl {
+            Err(Failure::ddl())
+        } else {
+            Ok((position, differences))
+        };
     }
     let table = context.settings.routes.pair(schema.table(name)?)?;
     expect_no_ddl(&mut reader, &[&table.source]).await?;

@@ -1,5 +1,6 @@
 //! Creates empty tables, views and sequences in the destination. A sink does it, as for a DDL of the source.
 
+use binlog_catalog::ddl::{creation_order, rename_tables};
 use binlog_catalog::{Ddl, Event, SchemaChange, Table, TableKind, TableRef};
 use binlog_database::Session;
 use binlog_database::names::{backtick, mysql_table};
@@ -7,7 +8,7 @@ use binlog_sink::Sink;
 use binlog_snapshot::{
     SnapshotReader, TablePair, copy_statement, ddl_of, next_auto_increment, with_own_check_names,
 };
-use binlog_types::CommitTs;
+use binlog_types::{CommitTs, Doubt, DoubtCause};
 
 use super::access::Access;
 use crate::name::Name;
@@ -39,35 +40,34 @@ pub(super) async fn create_all(
             result => result?,
         }
     }
-    let mut waiting = Vec::new();
-    for object in objects {
-        match reader.create_table_statement(&object.schema, &object.table.name).await.map_err(Failure::from) {
+    for object in creation_order(objects) {
+        match definition(reader, schema, object).await {
             Err(Failure::Lasting(why)) if object.table.kind == TableKind::View => {
                 tracing::warn!(view = %Name::of(object), why, "left out a view that does not work in the source")
             }
-            text => waiting.push((*object, text?)),
+            text => creator.create(reader, routes, object, text?).await?,
         }
     }
-    waiting.sort_by_key(|(object, _)| {
-        (object.table.kind == TableKind::Sequence, object.table.kind == TableKind::Table)
-    });
-    while let Some((object, text)) = take_next(&mut waiting) {
-        creator.create(reader, routes, object, text).await?;
-    }
+    creator.refused_views().into_iter().for_each(|doubt| access.doubts.add(doubt));
+    access.doubts.save().await?;
     creator.close().await
 }
 
-/// Takes the last object that uses no view which is still waiting.
-fn take_next<'a>(waiting: &mut Vec<(&'a TableRef, String)>) -> Option<(&'a TableRef, String)> {
-    let is_ready = |(object, text): &(&TableRef, String)| {
-        let is_used = |other: &TableRef| {
-            text.to_lowercase().contains(&format!(".{}", backtick(&other.table.name)).to_lowercase())
-        };
-        object.table.kind != TableKind::View
-            || !waiting.iter().any(|(other, _)| other.table.id != object.table.id && is_used(other))
-    };
-    let next = waiting.iter().rposition(is_ready).or(waiting.len().checked_sub(1))?;
-    Some(waiting.remove(next))
+/// The statement that creates an object. A view names each table as `schema` spells it.
+pub(super) async fn definition(
+    reader: &mut SnapshotReader,
+    schema: &Schema,
+    object: &TableRef,
+) -> Result<String, Failure> {
+    let text = reader.create_table_statement(&object.schema, &object.table.name).await?;
+    if object.table.kind != TableKind::View {
+        return Ok(text);
+    }
+    Ok(rename_tables(&text, &object.schema, |database, table| {
+        let written = Name::new(database, table);
+        let Name { database, table } = schema.objects.get(&written.key()).map_or(written, Name::of);
+        (database, table)
+    }))
 }
 
 /// Creates the table `copy`, without foreign keys. If the replica has the right columns and keys, the copy gets its
@@ -139,14 +139,15 @@ async fn raise_counter(session: &mut Session, table: &str, create_table: &str) -
     Ok(())
 }
 
-struct Creator {
+/// Creates objects in the destination.
+pub(super) struct Creator {
     sink: Sink,
-    session: Session,
+    pub(super) session: Session,
     at: CommitTs,
 }
 
 impl Creator {
-    async fn open(access: &Access, at: CommitTs) -> Result<Self, Failure> {
+    pub(super) async fn open(access: &Access, at: CommitTs) -> Result<Self, Failure> {
         Ok(Creator {
             sink: Sink::open(&access.destination, access.sink_options()).await?,
             session: access.session().await?,
@@ -160,7 +161,7 @@ impl Creator {
         Ok(Box::pin(self.sink.apply(events)).await?)
     }
 
-    async fn create(
+    pub(super) async fn create(
         &mut self,
         reader: &mut SnapshotReader,
         routes: &Routes,
@@ -185,7 +186,14 @@ impl Creator {
         Ok(())
     }
 
-    async fn close(self) -> Result<(), Failure> {
+    /// A doubt for each view that the destination has refused so far.
+    pub(super) fn refused_views(&self) -> Vec<Doubt> {
+        let mut doubts = self.sink.doubts().list();
+        doubts.retain(|doubt| doubt.cause == DoubtCause::View);
+        doubts
+    }
+
+    pub(super) async fn close(self) -> Result<(), Failure> {
         self.session.close().await;
         Ok(self.sink.close().await?)
     }

@@ -14,6 +14,7 @@ mod privileges;
 mod progress;
 mod repairs;
 mod table_copy;
+mod views;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -164,10 +165,13 @@ impl Upkeep {
                     .err()
                     .map(|why| format!("{}: {why}", TableReport::NOT_COMPARED))
             }
-            None => table_copy::run(&self.access, &mut self.journal, name)
-                .await
-                .err()
-                .map(|why| format!("{}: {why}", TableReport::NOT_COPIED)),
+            None => {
+                let copied = match self.access.context.tables.with(name, |state| state.is_view) {
+                    Some(true) => views::create(&self.access, name).await,
+                    _ => table_copy::run(&self.access, &mut self.journal, name).await,
+                };
+                copied.err().map(|why| format!("{}: {why}", TableReport::NOT_COPIED))
+            }
         };
         self.access.context.tables.with(name, |state| {
             state.activity = None;

@@ -2,15 +2,18 @@
 
 use std::sync::Arc;
 
+use binlog_catalog::{TableKind, TableRef};
+use binlog_database::Destination;
 use binlog_sink::ChangeFilter as _;
 
 use super::access::Access;
 use crate::context::Context;
+use crate::destination::Output;
 use crate::error::{Error, refuse};
 use crate::name::Name;
 use crate::source::failure::Failure;
 use crate::source::schema::{Schema, unknown_table};
-use crate::table_states::CopyOrder;
+use crate::table_states::{CopyOrder, States, TableState};
 
 async fn present(context: &Arc<Context>) -> Result<Schema, Error> {
     let Some(access) = Access::of(context) else {
@@ -19,41 +22,55 @@ async fn present(context: &Arc<Context>) -> Result<Schema, Error> {
     Ok(access.schema(access.now().await?).await?)
 }
 
-fn find(schema: &Schema, table: &str) -> Result<Name, Failure> {
+/// The tables, and the views if the destination can have any.
+fn objects<'a>(context: &Context, schema: &'a Schema) -> Vec<&'a TableRef> {
+    let is_sqlite = matches!(&context.settings.destination, Output::Database(to) if matches!(**to, Destination::Sqlite(_)));
+    let mut objects = schema.tables();
+    objects.extend(schema.views().into_iter().filter(|_| !is_sqlite));
+    objects
+}
+
+fn find<'a>(objects: &[&'a TableRef], table: &str) -> Result<&'a TableRef, Failure> {
     let wanted = table.to_lowercase();
-    let mut names = schema.tables().into_iter().map(Name::of).filter(|name| name.key().to_string() == wanted);
-    match (names.next(), names.next()) {
-        (Some(name), None) => Ok(name),
+    let mut found = objects.iter().filter(|object| Name::of(object).key().to_string() == wanted);
+    match (found.next(), found.next()) {
+        (Some(object), None) => Ok(object),
         (None, _) => Err(unknown_table(table)),
         _ => Err(Failure::Lasting(format!("two tables have the name {table}"))),
     }
 }
 
+fn state_of<'a>(states: &'a mut States, object: &TableRef) -> &'a mut TableState {
+    let state = states.entry(&Name::of(object));
+    state.is_view = object.table.kind == TableKind::View;
+    state
+}
+
 /// Orders a copy of `DATABASE.TABLE`. Returns its name as the source spells it.
 pub(crate) async fn copy(context: &Arc<Context>, table: &str) -> Result<Vec<Name>, Error> {
-    let name = find(&present(context).await?, table)?;
-    match &mut context.tables.lock().entry(&name).copy {
+    let schema = present(context).await?;
+    let object = find(&objects(context, &schema), table)?;
+    let name = Name::of(object);
+    match &mut state_of(&mut context.tables.lock(), object).copy {
         Some(_) => return refuse(format!("{name} is being copied already; GET /status shows how far")),
         order => *order = Some(CopyOrder::Operator),
     }
     context.tables.save().map(|()| vec![name])
 }
 
-/// Orders a comparison of one table, or of all that get all their rows. Returns their names.
+/// Orders a comparison of one table or view, or of all that get all their rows. Returns their names.
 pub(crate) async fn compare(context: &Arc<Context>, table: Option<&str>) -> Result<Vec<Name>, Error> {
-    let (schema, rules) = (present(context).await?, &context.settings.event_filter.event_rules);
-    let all = schema
-        .tables()
-        .into_iter()
-        .map(Name::of)
-        .filter(|name| !rules.leaves_out_changes(&name.database, &name.table));
-    let names = match table {
-        Some(table) => vec![find(&schema, table)?],
-        None => all.collect(),
-    };
-    for name in &names {
-        context.tables.lock().entry(name).order_comparison(schema.at, false);
+    let schema = present(context).await?;
+    let rules = &context.settings.event_filter.event_rules;
+    let mut objects = objects(context, &schema);
+    match table {
+        Some(table) => objects = vec![find(&objects, table)?],
+        None => objects.retain(|object| !rules.leaves_out_changes(&object.schema, &object.table.name)),
     }
+    for object in &objects {
+        state_of(&mut context.tables.lock(), object).order_comparison(schema.at, false);
+    }
+    let names = objects.into_iter().map(Name::of).collect();
     // A table that has left the filter leaves without a DDL.
     context.tables.lock().tables.retain(|key, state| {
         schema.objects.contains_key(key) || state.copy.is_some() || state.comparison.is_some()

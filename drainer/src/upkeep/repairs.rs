@@ -54,7 +54,7 @@ fn plan(state: &mut TableState, doubt: &Doubt, now: CommitTs, repairs_difference
     let needs_copy = match doubt.cause {
         DoubtCause::Value | DoubtCause::Differs if state.is_lossy => return,
         DoubtCause::Differs if repairs_differences => true,
-        DoubtCause::Value | DoubtCause::Definition | DoubtCause::RenamedIntoFilter => true,
+        DoubtCause::Value | DoubtCause::Definition | DoubtCause::RenamedIntoFilter | DoubtCause::View => true,
         DoubtCause::Import | DoubtCause::DdlUnderWrites | DoubtCause::Gap | DoubtCause::MissingRows => false,
         _ => return,
     };
@@ -98,9 +98,17 @@ pub(super) async fn plan_all(access: &Access) -> Result<(), Failure> {
             name_tables(access, &doubt).await?;
         }
     }
-    for (name, doubts) in by_table {
+    for (name, mut doubts) in by_table {
         let mut states = context.tables.lock();
+        let last_ddl = states.last_ddl;
         let state = states.entry(&name);
+        if doubts.iter().any(|doubt| doubt.cause == DoubtCause::View) {
+            state.is_view = true;
+            // A later DDL may have created what the view reads.
+            if state.tried_at < last_ddl {
+                doubts.iter_mut().for_each(|doubt| doubt.since = doubt.since.max(last_ddl));
+            }
+        }
         let mut planned = state.clone();
         doubts
             .iter()

@@ -1,0 +1,139 @@
+//! Checks that the destination has a view, and creates it again. A view has no rows, so this is all that a comparison
+//! and a copy do with one.
+
+use std::time::Duration;
+
+use binlog_catalog::ddl::creation_order;
+use binlog_catalog::{TableKind, TableRef};
+use binlog_database::Session;
+use binlog_database::names::{backtick, mysql_table};
+use binlog_snapshot::SnapshotReader;
+use binlog_types::{CommitTs, DoubtCause};
+use tokio::time::sleep;
+
+use super::access::Access;
+use super::definitions::{Creator, definition};
+use crate::name::Name;
+use crate::source::failure::Failure;
+use crate::source::schema::{Schema, unknown_table};
+
+const MAX_ATTEMPTS: u32 = 30;
+const ATTEMPT_INTERVAL: Duration = Duration::from_secs(1);
+
+fn find<'a>(schema: &'a Schema, name: &Name) -> Result<&'a TableRef, Failure> {
+    let view = schema.objects.get(&name.key()).filter(|object| object.table.kind == TableKind::View);
+    view.ok_or_else(|| unknown_table(name))
+}
+
+/// Says what is wrong with a view in the destination. Empty: it works there, or does not work in the source either.
+pub(super) async fn differences(
+    access: &Access,
+    reader: &mut SnapshotReader,
+    schema: &Schema,
+    name: &Name,
+) -> Result<Vec<String>, Failure> {
+    let view = find(schema, name)?;
+    let target = access.context.settings.routes.target(&Name::of(view));
+    let mut session = access.session().await?;
+    let problem = problem(&mut session, view, &target).await;
+    session.close().await;
+    let Some(problem) = problem? else { return Ok(Vec::new()) };
+    // TiDB shows only a view that works.
+    match definition(reader, schema, view).await {
+        Err(Failure::Lasting(_)) => Ok(Vec::new()),
+        text => text.map(|_| vec![problem]),
+    }
+}
+
+async fn problem(session: &mut Session, view: &TableRef, target: &Name) -> Result<Option<String>, Failure> {
+    if !session.has_table(&target.database, &target.table).await? {
+        return Ok(Some("missing: the view".to_owned()));
+    }
+    let columns: Vec<String> = view.table.columns.iter().map(|column| backtick(&column.name)).collect();
+    // A server makes up its own name for a column that is an expression.
+    let has_plain_names =
+        view.table.columns.iter().all(|column| column.name.chars().all(|c| c.is_alphanumeric() || c == '_'));
+    let list = if has_plain_names && !columns.is_empty() { columns.join(", ") } else { "*".to_owned() };
+    let select = format!("SELECT {list} FROM {} LIMIT 0", mysql_table(&target.database, &target.table));
+    match session.fetch_texts(&select).await.map_err(Failure::from) {
+        Err(Failure::Lasting(why)) => Ok(Some(format!("the view does not work: {why}"))),
+        answer => answer.map(|_| None),
+    }
+}
+
+/// Creates a view from the source's definition, in place of the one that the destination may have.
+pub(super) async fn create(access: &Access, name: &Name) -> Result<(), Failure> {
+    let mut attempts = 1;
+    loop {
+        match Box::pin(attempt(access, name)).await {
+            Err(Failure::Passing(why) | Failure::Outdated(why)) if attempts < MAX_ATTEMPTS => {
+                tracing::info!(view = %name, why, "trying to create the view again")
+            }
+            result => return result,
+        }
+        attempts += 1;
+        sleep(ATTEMPT_INTERVAL).await;
+    }
+}
+
+async fn attempt(access: &Access, name: &Name) -> Result<(), Failure> {
+    let context = &access.context;
+    let routes = &context.settings.routes;
+    let position = access.hold(access.now().await?).await?;
+    access.reach(position).await?;
+    let schema = access.schema(position).await?;
+    let mut reader = access.reader_at(position).await?;
+    let wanted = find(&schema, name)?;
+
+    // The view may read other views that the destination has refused.
+    let doubts = access.doubts.list();
+    let was_refused = |view: &TableRef| {
+        let target = routes.target(&Name::of(view));
+        doubts.iter().any(|doubt| doubt.cause == DoubtCause::View && target.is_in(doubt))
+    };
+    let is_wanted = |view: &TableRef| view.table.id == wanted.table.id;
+    let mut views = schema.views();
+    views.retain(|view| is_wanted(view) || was_refused(view) && access.purpose(&Name::of(view)).is_none());
+    let mut statements = Vec::new();
+    for view in creation_order(&views) {
+        match definition(&mut reader, &schema, view).await {
+            Err(Failure::Lasting(_)) if !is_wanted(view) => {}
+            text => statements.push((view, text?.replacen("CREATE ", "CREATE OR REPLACE ", 1))),
+        }
+    }
+
+    let mut creator = Creator::open(access, position).await?;
+    let pause = access.pause().await;
+    if context.tables.lock().last_ddl > position {
+        return Err(Failure::ddl());
+    }
+    for (view, text) in &statements {
+        creator.create(&mut reader, routes, view, text.clone()).await?;
+    }
+    let refusals = creator.refused_views();
+    let mut result = Ok(());
+    for (view, _) in statements {
+        let target = routes.target(&Name::of(view));
+        match refusals.iter().find(|doubt| target.is_in(doubt)) {
+            None => note_creation(access, view, position),
+            Some(doubt) if is_wanted(view) => result = Err(Failure::Lasting(doubt.reason.clone())),
+            Some(_) => {}
+        }
+    }
+    drop(pause);
+    access.doubts.save().await?;
+    reader.close().await;
+    creator.close().await.and(result)
+}
+
+fn note_creation(access: &Access, view: &TableRef, position: CommitTs) {
+    let name = Name::of(view);
+    tracing::info!(view = %name, %position, "created the view again");
+    access.doubts.settle(&access.context.settings.routes.target(&name).to_string(), position, |_| true);
+    access.context.tables.with(&name, |state| {
+        state.copy = None;
+        state.copied_as_of = Some(position);
+        state.differences = None;
+        state.problem = None;
+    });
+}
