@@ -6,6 +6,7 @@ use binlog_catalog::{Ddl, Event, Remarks, SequenceValue};
 use binlog_database::{DbKind, Destination};
 use binlog_types::{CommitTs, RecordId, TableId};
 
+use crate::ddl::doubts::{UncheckedExchange, unknown_rows};
 use crate::doubts::{Doubts, Place};
 use crate::files::{FileDestination, FileSink};
 use crate::mysql::sink::MySqlSink;
@@ -235,12 +236,7 @@ impl Sink {
     ) -> Result<Ticket, Error> {
         let as_ddl = |event: &Event| if let Event::Ddl(ddl) = event { Some(ddl.clone()) } else { None };
         let ddls: Vec<Ddl> = events.iter().filter_map(as_ddl).collect();
-        if self.doubts.expects_repairs() {
-            let kind = self.destination_kind();
-            ddls.iter()
-                .flat_map(|ddl| crate::ddl::unknown_rows(ddl, kind))
-                .for_each(|doubt| self.doubts.add(doubt));
-        }
+        ddls.iter().for_each(|ddl| self.add_doubts_of(ddl));
         let ticket = match &mut self.backend {
             Backend::MySql(sink) => sink.submit(events).await,
             Backend::Sqlite(sink) => sink.submit(events).await,
@@ -250,6 +246,21 @@ impl Sink {
         .map(Ticket)?;
         self.unfinished_ddls.extend(ddls.into_iter().map(|ddl| (ticket, ddl)));
         Ok(ticket)
+    }
+
+    /// Adds the doubts that a DDL leaves in any state of the destination.
+    fn add_doubts_of(&self, ddl: &Ddl) {
+        if matches!(self.backend, Backend::Files(_) | Backend::Topic(_)) {
+            return;
+        }
+        let kind = self.destination_kind();
+        if self.doubts.expects_repairs() {
+            unknown_rows(ddl, kind).into_iter().for_each(|doubt| self.doubts.add(doubt));
+        }
+        if let Some(UncheckedExchange { partitioned, query: None }) = UncheckedExchange::of(ddl, kind) {
+            self.doubts.add_misplaced_rows(&partitioned, ddl.commit_ts);
+        }
+        self.doubts.expect(ddl);
     }
 
     /// Whether the sink holds events back. Only a call of [`Sink::submit_through`] releases them, even one without events.
@@ -283,6 +294,9 @@ impl Sink {
         .map(Ticket)?;
         while let Some((_, ddl)) = self.unfinished_ddls.pop_front_if(|(ticket, _)| *ticket <= done) {
             self.doubts.follow(&ddl);
+            if self.unfinished_ddls.is_empty() {
+                self.doubts.expect_no_ddl();
+            }
         }
         Ok(done)
     }

@@ -32,6 +32,8 @@ pub(super) fn ends_if_equal(doubt: &Doubt, position: CommitTs, is_lossy: bool) -
         | DoubtCause::DdlUnderWrites
         | DoubtCause::Gap
         | DoubtCause::MissingRows
+        | DoubtCause::Conversion
+        | DoubtCause::MisplacedRows
         | DoubtCause::Differs => true,
         _ => false,
     }
@@ -56,6 +58,7 @@ fn plan(state: &mut TableState, doubt: &Doubt, now: CommitTs, repairs_difference
         DoubtCause::Differs if repairs_differences => true,
         DoubtCause::Value | DoubtCause::Definition | DoubtCause::RenamedIntoFilter | DoubtCause::View => true,
         DoubtCause::Import | DoubtCause::DdlUnderWrites | DoubtCause::Gap | DoubtCause::MissingRows => false,
+        DoubtCause::Conversion | DoubtCause::MisplacedRows => false,
         _ => return,
     };
     // The pause between two attempts is as long as the doubt was old, so it doubles.

@@ -319,14 +319,8 @@ pub(super) fn delete_dropped_rows(before: &TableRef, after: &TableRef, sqlite: b
         .collect()
 }
 
-/// Writes statements that exchange the rows of a partition with those of the table `plain`. A statement whose outcome
-/// is unknown can be repeated, as long as the next one has not run. `None`: the rows cannot be selected in SQL.
-pub(super) fn exchange_rows(
-    partitioned: &TableRef,
-    plain: &TableRef,
-    query: &str,
-    sqlite: bool,
-) -> Option<Vec<String>> {
+/// Writes the condition for the rows of the partition that `query` exchanges. `None`: SQL cannot select them.
+pub(super) fn exchanged_condition(partitioned: &TableRef, query: &str, sqlite: bool) -> Option<String> {
     let partitions = PartitionInfo::of(&partitioned.table)?;
     let tokens: Vec<Token<'_>> = tokens(query).collect();
     let partition_name = tokens.windows(3).find_map(|w| match w {
@@ -339,7 +333,18 @@ pub(super) fn exchange_rows(
         .definitions()
         .iter()
         .position(|d| d.name.original.eq_ignore_ascii_case(&partition_name))?;
-    let condition = partitions.partition_condition(&partitioned.table, index, sqlite)?;
+    partitions.partition_condition(&partitioned.table, index, sqlite)
+}
+
+/// Writes statements that exchange the rows of a partition with those of the table `plain`. A statement whose outcome
+/// is unknown can be repeated, as long as the next one has not run. `None`: the rows cannot be selected in SQL.
+pub(super) fn exchange_rows(
+    partitioned: &TableRef,
+    plain: &TableRef,
+    query: &str,
+    sqlite: bool,
+) -> Option<Vec<String>> {
+    let condition = exchanged_condition(partitioned, query, sqlite)?;
     let temporary = format!("_binlog_exchange_{}", plain.table.id);
     let quote = if sqlite { double_quote } else { backtick };
     let columns: Vec<String> =

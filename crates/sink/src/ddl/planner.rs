@@ -248,7 +248,7 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Fails, unless [`super::unknown_rows()`] has put the table in doubt.
+    /// Fails, unless [`super::doubts::unknown_rows`] has put the table in doubt.
     fn unsupported(
         &self,
         table: &TableRef,

@@ -42,25 +42,37 @@ struct Entry {
     /// The id of the table, if it was dropped or truncated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     dropped_table: Option<i64>,
+    /// The entry is no doubt yet. The table has misplaced rows, so each DDL that removes a partition makes one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_standing: bool,
 }
 
 impl Entry {
+    fn new(doubt: Doubt) -> Self {
+        Entry { followed_through: doubt.since, dropped_table: None, is_standing: false, doubt }
+    }
+
     /// Whether the entry puts an existing table in doubt now.
     fn is_current(&self) -> bool {
-        self.dropped_table.is_none() && self.doubt.after_job.is_none()
+        self.dropped_table.is_none() && self.doubt.after_job.is_none() && !self.is_standing
     }
 
     fn is_about(&self, table: &TableRef) -> bool {
+        self.has_name(&table.schema, &table.table.name)
+    }
+
+    fn has_name(&self, database: &str, table: &str) -> bool {
         let is_same = |a: &str, b: &str| a.to_lowercase() == b.to_lowercase();
         self.dropped_table.is_none()
-            && is_same(&self.doubt.table, &table.table.name)
-            && is_same(&self.doubt.database, &table.schema)
+            && is_same(&self.doubt.table, table)
+            && is_same(&self.doubt.database, database)
     }
 
     fn says_the_same(&self, other: &Entry) -> bool {
         let (a, b) = (&self.doubt, &other.doubt);
         (a.cause, &a.table, &a.database, a.after_job) == (b.cause, &b.table, &b.database, b.after_job)
             && self.dropped_table == other.dropped_table
+            && self.is_standing == other.is_standing
     }
 
     /// The entry as a DDL leaves it, for `table`.
@@ -79,6 +91,16 @@ impl Entry {
                 let mut entry = self.clone();
                 entry.doubt.after_job = None;
                 Some(vec![entry])
+            }
+            SchemaChange::DropPartitions { after: table, .. }
+            | SchemaChange::ExchangePartition { partitioned: table, .. }
+                if self.is_standing && self.is_about(table) =>
+            {
+                let reason =
+                    "a DDL has removed a partition, and only TiDB knows which misplaced rows were in it";
+                let doubt =
+                    |table| Entry::new(doubt_about(table, ddl.commit_ts, DoubtCause::MisplacedRows, reason));
+                Some(change.tables().into_iter().map(doubt).chain([self.moved_to(table, ddl)]).collect())
             }
             SchemaChange::RenameTable { before, after } if self.is_about(before) => {
                 Some(vec![self.moved_to(after, ddl)])
@@ -121,8 +143,22 @@ impl List {
                 "more tables are in doubt than the list can name",
             ),
         };
-        let entry = Entry { followed_through: doubt.since, dropped_table: None, doubt };
-        self.add_entry(entry);
+        self.add_entry(Entry::new(doubt));
+    }
+
+    /// Adds a doubt about misplaced rows. Even when it has ended, each DDL that removes a partition makes a new one.
+    pub(super) fn add_standing(&mut self, doubt: Doubt) {
+        self.add_entry(Entry { is_standing: true, ..Entry::new(doubt.clone()) });
+        self.add(doubt);
+    }
+
+    /// Whether the destination is known to have other values or rows in this table, so that it may lack a row.
+    pub(super) fn explains_missing_rows(&self, database: &str, table: &str) -> bool {
+        use DoubtCause::{Conversion, DdlUnderWrites, MisplacedRows};
+        self.entries.iter().any(|entry| {
+            matches!(entry.doubt.cause, Conversion | DdlUnderWrites | MisplacedRows)
+                && entry.has_name(database, table)
+        })
     }
 
     /// Of two entries that say the same, the list keeps the earlier one.
@@ -152,7 +188,9 @@ impl List {
             stays
         });
         for entry in changed {
-            if !self.entries.iter().any(|known| known.says_the_same(&entry)) {
+            if entry.doubt.since == ddl.commit_ts {
+                self.add_entry(entry);
+            } else if !self.entries.iter().any(|known| known.says_the_same(&entry)) {
                 self.entries.push(entry);
             }
         }
@@ -185,6 +223,7 @@ impl List {
         let before = self.entries.len();
         self.entries.retain(|entry| {
             entry.dropped_table.is_some()
+                || entry.is_standing
                 || entry.doubt.name().to_lowercase() != name.to_lowercase()
                 || !ends(&entry.doubt)
         });

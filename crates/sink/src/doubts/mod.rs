@@ -10,7 +10,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use binlog_catalog::Ddl;
+use binlog_catalog::{Ddl, SchemaChange, TableRef, doubt_about};
 use binlog_database::Destination;
 use binlog_types::{ClusterId, CommitTs, Doubt, DoubtCause};
 
@@ -28,6 +28,8 @@ struct Shared {
     list: Mutex<List>,
     /// The latest cause of this run for each table, by its name in lower case. The list keeps only the earliest ones.
     latest: Mutex<BTreeMap<String, CommitTs>>,
+    /// The names that submitted DDLs give to tables which may lack rows. The list follows a DDL only when it is durable.
+    coming_names: Mutex<BTreeSet<String>>,
     expects_repairs: bool,
     omissions: Mutex<BTreeSet<String>>,
     /// Where the list is saved, and the list that is there. `None`: it is only in memory.
@@ -67,8 +69,40 @@ impl Doubts {
             );
             return Ok(());
         }
+        if self.may_lack_rows(&location.schema, &location.table) {
+            return Ok(());
+        }
         let (location, statement) = (location.clone(), binlog_database::shorten_sql(sql));
         Err(Error::RowNotFound { location, action, expected, found, statement })
+    }
+
+    fn may_lack_rows(&self, database: &str, table: &str) -> bool {
+        let has_doubt = lock(&self.0.list).explains_missing_rows(database, table);
+        has_doubt || lock(&self.0.coming_names).contains(&format!("{database}.{table}").to_lowercase())
+    }
+
+    /// Call this when a DDL is submitted. The rows after it may be applied before [`Doubts::follow`] gets it.
+    pub(crate) fn expect(&self, ddl: &Ddl) {
+        for change in &ddl.changes {
+            if let SchemaChange::RenameTable { .. } | SchemaChange::ExchangePartition { .. } = change
+                && change.tables().iter().any(|table| self.may_lack_rows(&table.schema, &table.table.name))
+            {
+                let names =
+                    change.tables().into_iter().map(|table| format!("{}.{}", table.schema, table.table.name));
+                lock(&self.0.coming_names).extend(names.map(|name| name.to_lowercase()));
+            }
+        }
+    }
+
+    /// Call this when [`Doubts::follow`] has got all submitted DDLs.
+    pub(crate) fn expect_no_ddl(&self) {
+        lock(&self.0.coming_names).clear();
+    }
+
+    /// Notes that an exchange has put rows into a partition of `table` where their values do not belong, or may have.
+    pub(crate) fn add_misplaced_rows(&self, table: &TableRef, since: CommitTs) {
+        let reason = "an exchange without validation may have put rows into a partition where their values do not belong";
+        lock(&self.0.list).add_standing(doubt_about(table, since, DoubtCause::MisplacedRows, reason));
     }
 
     /// Reads the doubts that an earlier run has saved. From now on, [`Doubts::save`] writes to the same place.

@@ -151,3 +151,44 @@ fn a_doubt_about_a_later_table_with_the_same_name_is_not_lost() {
         assert_eq!(names(&doubts), ["d.a", "d.b"]);
     }
 }
+
+#[test]
+fn misplaced_rows_make_a_doubt_at_each_ddl_that_removes_a_partition() {
+    let frozen = include_str!("../../../../testdata/formats/doubts-1-standing.json");
+    let written = Doubts::default();
+    written.add_misplaced_rows(&table(1, "a"), CommitTs::new(10));
+    assert!(written.trust("d.a"));
+    let list = store::parse(frozen).unwrap();
+    assert_eq!(list, *lock(&written.0.list));
+
+    let doubts = Doubts(Arc::new(Shared { list: Mutex::new(list), ..Shared::default() }));
+    doubts.follow(&ddl(20, vec![rename(1, "a", "b")]));
+    assert_eq!(names(&doubts), [""; 0]);
+    let (before, after) = (table(1, "b"), table(1, "b"));
+    let drop_partition = SchemaChange::DropPartitions { before: before.clone(), after };
+    for at in [30, 40] {
+        doubts.follow(&ddl(at, vec![drop_partition.clone()]));
+        assert_eq!(names(&doubts), ["d.b"]);
+        doubts.trust("d.b");
+    }
+    doubts.follow(&ddl(50, vec![SchemaChange::TruncateTable { before, after: table(2, "b") }]));
+    doubts.follow(&ddl(60, vec![drop_partition]));
+    assert_eq!(names(&doubts), [""; 0]);
+}
+
+#[test]
+fn a_row_may_be_missing_in_a_table_whose_values_are_in_doubt() {
+    let finds_no_row = |doubts: &Doubts, name: &str| {
+        let location =
+            ErrorLocation { schema: "d".into(), table: name.to_owned(), commit_ts: CommitTs::new(30) };
+        doubts.check_copies(&location, "delete", (1, 0), "DELETE")
+    };
+    let doubts = doubting("a", DoubtCause::Conversion);
+    finds_no_row(&doubts, "a").unwrap();
+    assert!(matches!(finds_no_row(&doubts, "b"), Err(Error::RowNotFound { .. })));
+    doubts.expect(&ddl(20, vec![rename(1, "a", "b")]));
+    finds_no_row(&doubts, "b").unwrap();
+    let into_filter = ddl(20, vec![SchemaChange::CreateTable(table(3, "c"))]);
+    doubts.expect(&Ddl { job_type: job_type::RENAME_TABLE, ..into_filter });
+    finds_no_row(&doubts, "c").unwrap();
+}

@@ -10,6 +10,7 @@ use binlog_database::server_identity::ServerInstance;
 use binlog_database::{DbKind, MySqlDestination};
 use binlog_types::{CommitTs, DoubtCause, RecordId, TableId};
 
+use crate::ddl::doubts::UncheckedExchange;
 use crate::ddl::recycle_bin::BinContents;
 use crate::ddl::scope::DdlScope;
 use crate::dml::batch::{Batch, KeyedTable, same_definition, split_at_table_changes};
@@ -296,6 +297,7 @@ impl MySqlSink {
             skip_missing_objects: self.options.skip_ddl_of_missing_objects,
             changes: ddl.changes.clone(),
             checks_result: dialect.is_tidb(),
+            unchecked_exchange: UncheckedExchange::of(ddl, dialect.kind),
         };
         if let Some(state) = &mut self.saved_state {
             state.expect_intent();

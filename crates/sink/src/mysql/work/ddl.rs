@@ -11,6 +11,7 @@ use sqlx::Row as _;
 
 use super::ddl_result;
 use crate::ddl::DdlStatement;
+use crate::ddl::doubts::UncheckedExchange;
 use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::tables::sink_tables::{Intent, SinkTables};
 use crate::{Error, ErrorLocation};
@@ -34,6 +35,7 @@ pub(crate) struct DdlRun {
     pub(crate) changes: Vec<SchemaChange>,
     /// Whether to compare the new definitions with the source's, because the statements have the user's text.
     pub(crate) checks_result: bool,
+    pub(crate) unchecked_exchange: Option<UncheckedExchange>,
 }
 
 impl DdlRun {
@@ -44,6 +46,9 @@ impl DdlRun {
     ) -> Result<(), Error> {
         let finished = self.earlier_intent.map_or(0, |intent| intent.finished_statements);
         let mut intent = Intent { record: self.record, finished_statements: finished, is_done: false };
+        if finished == 0 {
+            self.look_for_misplaced_rows(connection).await?;
+        }
         if self.earlier_intent.is_none()
             && let Some(sink_tables) = sink_tables
         {
@@ -70,6 +75,24 @@ impl DdlRun {
             if let Some(sink_tables) = sink_tables {
                 sink_tables.save_intent(connection, intent, self.job_id, &self.query, &self.scope).await?;
             }
+        }
+        Ok(())
+    }
+
+    /// Does the validation that the source has left out of an exchange.
+    async fn look_for_misplaced_rows(&self, connection: &mut Connection) -> Result<(), Error> {
+        let Some(UncheckedExchange { partitioned, query: Some(query) }) = &self.unchecked_exchange else {
+            return Ok(());
+        };
+        let may_have_some = match connection.fetch(query).await {
+            Ok(rows) => !rows.is_empty(),
+            // The exchange itself reports a missing table.
+            Err(error) if classify(&error) == ErrorClass::Permanent => true,
+            Err(error) => return Err(Error::cannot("check the rows of an exchange")(error)),
+        };
+        if may_have_some {
+            connection.doubts.add_misplaced_rows(partitioned, self.record.commit_ts);
+            connection.doubts.save().await?;
         }
         Ok(())
     }
