@@ -6,6 +6,7 @@ use binlog_catalog::{Ddl, Event, Remarks, SequenceValue};
 use binlog_database::{DbKind, Destination};
 use binlog_types::{CommitTs, RecordId, TableId};
 
+use crate::ddl::conversion_doubts::conversion_doubts;
 use crate::ddl::doubts::{UncheckedExchange, unknown_rows};
 use crate::doubts::{Doubts, Place};
 use crate::files::{FileDestination, FileSink};
@@ -257,6 +258,7 @@ impl Sink {
         if self.doubts.expects_repairs() {
             unknown_rows(ddl, kind).into_iter().for_each(|doubt| self.doubts.add(doubt));
         }
+        conversion_doubts(ddl, kind).into_iter().for_each(|doubt| self.doubts.add(doubt));
         if let Some(UncheckedExchange { partitioned, query: None }) = UncheckedExchange::of(ddl, kind) {
             self.doubts.add_misplaced_rows(&partitioned, ddl.commit_ts);
         }

@@ -91,7 +91,7 @@ impl ColumnChanges<'_, '_> {
         {
             // What is left is a change from DATETIME, which needs no zone.
             let datetime = as_datetime(if column.ty.tp == tp::TIMESTAMP { column } else { old });
-            let Conversion { before, after } = conversion(self.dialect.kind, &datetime.ty, &column.ty);
+            let Conversion { before, after } = conversion(self.dialect, &datetime.ty, &column.ty);
             before
                 .into_iter()
                 .for_each(|step| _ = self.add_conversion_step(step, present_name, Some(old), false));
@@ -103,7 +103,7 @@ impl ColumnChanges<'_, '_> {
         }
         let Conversion { before, after } = old
             .filter(not_generated)
-            .map_or_else(Conversion::default, |old| conversion(self.dialect.kind, &old.ty, &column.ty));
+            .map_or_else(Conversion::default, |old| conversion(self.dialect, &old.ty, &column.ty));
         let is_timestamp = column.ty.tp == tp::TIMESTAMP;
         let mut was_timestamp = old.map_or(is_timestamp, |old| old.ty.tp == tp::TIMESTAMP);
         for step in before {

@@ -7,6 +7,9 @@
 use binlog_catalog::{ColumnType, tp};
 use binlog_database::DbKind;
 
+use super::dialect::Dialect;
+use super::numbering::Numbering;
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum ConversionStep {
     /// Change the column to this type.
@@ -41,8 +44,11 @@ const IS_NOT_NUMBER: &str = "{} IN ('true', 'false') OR {} LIKE '\"%'";
 const TEXT_AS_JSON: &str = "JSON_QUOTE({})";
 const IS_NOT_JSON_STRING: &str = "{} NOT LIKE '\"%'";
 
-/// Returns the steps that make `server` convert values from `old` to `new` the way TiDB does.
-pub(super) fn conversion(server: DbKind, old: &ColumnType, new: &ColumnType) -> Conversion {
+/// Returns the steps that make the destination convert values from `old` to `new` the way TiDB does.
+pub(super) fn conversion(dialect: &Dialect, old: &ColumnType, new: &ColumnType) -> Conversion {
+    let server = dialect.kind;
+    // In MySQL's binlog, each step takes a GTID. So an older numbering lacks the newer steps.
+    let has_more_steps = dialect.numbering >= Numbering::MORE_CONVERSIONS;
     let ty = |text: &str| ConversionStep::Type(text.to_owned());
     let rows = |value: &str, condition| ConversionStep::Rows { value: value.to_owned(), condition };
     let is_integer = new.is_integer() || new.tp == tp::BIT;
@@ -74,6 +80,8 @@ pub(super) fn conversion(server: DbKind, old: &ColumnType, new: &ColumnType) -> 
             vec![ty("LONGTEXT"), rows(TEXT_AS_JSON, IS_NOT_JSON_STRING)]
         }
         tp::JSON if old.tp == tp::YEAR => vec![ty("INT")],
+        // TiDB writes the year 0000 as 0.
+        _ if has_more_steps && new.is_string() && old.tp == tp::YEAR => vec![ty("INT")],
         tp::JSON if matches!(old.tp, tp::FLOAT | tp::NEW_DECIMAL) => vec![ty("DOUBLE")],
         // Servers other than TiDB print only six significant digits of a FLOAT.
         _ if new.is_text() && old.tp == tp::FLOAT => {
@@ -115,14 +123,27 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_first_numbering_gets_no_later_step() {
+        let year = ColumnType { tp: tp::YEAR, ..ColumnType::int() };
+        let steps = |numbering| {
+            let mut dialect = Dialect::new(DbKind::MySql, Default::default());
+            dialect.numbering = numbering;
+            conversion(&dialect, &year, &ColumnType::varchar(9)).before
+        };
+        assert_eq!(steps(Numbering::FIRST), []);
+        assert_eq!(steps(Numbering::NEWEST), [ConversionStep::Type("INT".to_owned())]);
+    }
+
+    #[test]
     fn most_conversions_need_no_steps() {
+        let mariadb = Dialect::new(DbKind::MariaDb, Default::default());
         let (int, text, double) = (ColumnType::int(), ColumnType::varchar(9), ColumnType::double());
         for (old, new) in [(&int, &text), (&int, &double), (&double, &int), (&text, &double), (&text, &text)]
         {
-            assert_eq!(conversion(DbKind::MariaDb, old, new), Conversion::default(), "{old:?} {new:?}");
+            assert_eq!(conversion(&mariadb, old, new), Conversion::default(), "{old:?} {new:?}");
         }
         assert_eq!(
-            conversion(DbKind::MariaDb, &text, &int).before,
+            conversion(&mariadb, &text, &int).before,
             [ConversionStep::Type("DECIMAL(65,0)".to_owned())]
         );
     }

@@ -6,6 +6,7 @@ mod changed_columns;
 mod column;
 mod column_changes;
 mod conversion;
+pub(crate) mod conversion_doubts;
 mod create;
 pub(crate) mod dialect;
 pub(crate) mod doubts;

@@ -1,0 +1,95 @@
+//! Knows the changes of a column's type after which MySQL and MariaDB have the same values as TiDB.
+//!
+//! The live test `conversions` runs each pair of types with their edge values. A pair is listed here only if that test
+//! shows it to be equal. Any other pair puts the table in doubt.
+
+use binlog_catalog::{Column, ColumnType, Ddl, SchemaChange, doubt_about, tp};
+use binlog_database::DbKind;
+use binlog_types::{Doubt, DoubtCause};
+
+use super::table_diff::TableDiff;
+
+/// Types that are converted by the same rules.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Family {
+    Integer,
+    Decimal,
+    Float,
+    Double,
+    Text,
+    Bytes,
+    Enum,
+    Set,
+    Bit,
+    Year,
+    Date,
+    DateTime,
+    Timestamp,
+    Time,
+    Json,
+    Other,
+}
+
+impl Family {
+    fn of(ty: &ColumnType) -> Self {
+        match ty.tp {
+            _ if ty.is_integer() => Family::Integer,
+            _ if ty.is_text() => Family::Text,
+            _ if ty.is_bytes() => Family::Bytes,
+            tp::NEW_DECIMAL => Family::Decimal,
+            tp::FLOAT => Family::Float,
+            tp::DOUBLE => Family::Double,
+            tp::ENUM => Family::Enum,
+            tp::SET => Family::Set,
+            tp::BIT => Family::Bit,
+            tp::YEAR => Family::Year,
+            tp::DATE | tp::NEW_DATE => Family::Date,
+            tp::DATETIME => Family::DateTime,
+            tp::TIMESTAMP => Family::Timestamp,
+            tp::DURATION => Family::Time,
+            tp::JSON => Family::Json,
+            _ => Family::Other,
+        }
+    }
+
+    /// The families to which MySQL and MariaDB convert this one as TiDB does, with the steps of [`super::conversion`].
+    fn equal_targets(self) -> &'static [Family] {
+        use Family::*;
+        &[
+            Integer, Decimal, Float, Double, Text, Bytes, Enum, Set, Bit, Year, Date, DateTime, Timestamp,
+            Time, Json,
+        ]
+    }
+}
+
+/// The doubts about the tables whose values the destination may convert in its own way.
+pub(crate) fn conversion_doubts(ddl: &Ddl, destination: DbKind) -> Vec<Doubt> {
+    let mut doubts = Vec::new();
+    for change in &ddl.changes {
+        let SchemaChange::AlterTable { before, after } = change else { continue };
+        let diff = TableDiff::new(&before.table, &after.table, ddl);
+        if let Some((_, column)) = diff.kept.iter().find(|(old, new)| !is_equal(old, new, destination)) {
+            let reason =
+                format!("the destination may convert the values of `{}` in its own way", column.name);
+            doubts.push(doubt_about(after, ddl.commit_ts, DoubtCause::Conversion, &reason));
+        }
+    }
+    doubts
+}
+
+fn is_equal(old: &Column, new: &Column, destination: DbKind) -> bool {
+    // TiDB gives a column a new id when it rewrites the values.
+    if old.id == new.id || new.is_generated() {
+        return true;
+    }
+    // TiDB replaces each NULL with the time of its clock.
+    let fills_nulls = new.ty.tp == tp::TIMESTAMP && new.ty.is_not_null() && !old.ty.is_not_null();
+    if fills_nulls && old.ty.tp != tp::TIMESTAMP {
+        return false;
+    }
+    match destination {
+        // In SQLite, the sink converts the rows itself.
+        DbKind::TiDb | DbKind::Sqlite => true,
+        _ => Family::of(&old.ty).equal_targets().contains(&Family::of(&new.ty)),
+    }
+}
