@@ -58,7 +58,9 @@ pub enum Error {
     /// The source changed a row of a keyless table, and the destination does not have that row.
     #[error(
         "{location}: cannot {action} a row of a table without a key: found {found} copies of it, expected {expected}. The destination differs \
-         from the source. Compare the table, and copy it again if rows are missing; statement: {statement}"
+         from the source. Compare the table, and copy it again if rows are missing. Another cause is a TIMESTAMP in the hour that \
+         repeats in autumn, for which TiDB's binlog has a wrong old value. With -source, the drainer repairs such a table by itself, \
+         and pumps that capture have the right value; statement: {statement}"
     )]
     RowNotFound {
         /// Table and event.

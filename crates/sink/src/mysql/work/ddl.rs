@@ -137,6 +137,7 @@ impl DdlRun {
     ) -> Result<bool, Error> {
         let with_statement = |source| Error::statement(&statement.location, &statement.sql, source);
         let mut retries = Retries::default();
+        let mut refusals = Refusals::default();
         let mut sql = statement.sql.as_str();
         loop {
             let mut result = match &statement.time_zone {
@@ -213,10 +214,38 @@ impl DdlRun {
                 return Err(with_statement(error));
             }
             unsure |= classify(&error) == ErrorClass::ConnectionLost;
+            if refusals.is_lasting(&error) {
+                let commit_ts = statement.location.commit_ts;
+                tracing::error!(
+                    location = %statement.location, statement = statement.sql, %error,
+                    "the destination keeps refusing this DDL. If it never accepts it, make the change by hand, and let a drainer \
+                     skip it: binlogctl skip -node-id ID -commit-ts {commit_ts}"
+                );
+            }
             if !retries.wait(&error).await {
                 return Err(with_statement(error));
             }
         }
+    }
+}
+
+/// Counts equal answers with the error 1105. TiDB uses it for passing faults, and for statements that it never accepts.
+#[derive(Debug, Default)]
+struct Refusals {
+    message: String,
+    count: u32,
+}
+
+impl Refusals {
+    const UNKNOWN_ERROR: u32 = 1105;
+    const LASTING_COUNT: u32 = 4;
+
+    /// Returns true once, when the same error has come several times in a row.
+    fn is_lasting(&mut self, error: &sqlx::Error) -> bool {
+        let message = error.to_string();
+        self.count = if message == self.message { self.count + 1 } else { 1 };
+        self.message = message;
+        self.count == Self::LASTING_COUNT && server_code(error) == Some(Self::UNKNOWN_ERROR)
     }
 }
 
