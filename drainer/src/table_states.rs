@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use binlog_catalog::{Ddl, SchemaChange, Table};
+use binlog_catalog::{Ddl, SchemaChange, Table, TableKind};
 use binlog_monitor::TableReport;
 use binlog_types::CommitTs;
 use parking_lot::{Mutex, MutexGuard};
@@ -54,6 +54,9 @@ pub(crate) struct TableState {
     pub(crate) is_lossy: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_view: bool,
+    /// When the source created it. `None`: the comparison that follows the creation is ordered, or none is due.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) created_at: Option<CommitTs>,
     /// Its last DDL in this run.
     #[serde(skip)]
     pub(crate) changed_at: CommitTs,
@@ -122,6 +125,13 @@ impl States {
             .or_insert_with(|| TableState { name: name.clone(), ..TableState::default() })
     }
 
+    /// Returns the new tables whose time of creation `is_due`, each only once.
+    pub(crate) fn take_created(&mut self, is_due: impl Fn(CommitTs) -> bool) -> Vec<Name> {
+        let take =
+            |state: &mut TableState| state.created_at.take_if(|at| is_due(*at)).map(|_| state.name.clone());
+        self.tables.values_mut().filter_map(take).collect()
+    }
+
     /// Returns whether more has changed than the positions of the DDL.
     fn follow(&mut self, ddl: &Ddl) -> bool {
         let (mut renamed, mut has_changed) = (Vec::new(), false);
@@ -140,6 +150,12 @@ impl States {
                     for table in change.tables() {
                         has_changed |= self.tables.remove(&Name::of(table).key()).is_some();
                     }
+                }
+                // The next planning saves this. A save for each of many new tables would be too slow.
+                SchemaChange::CreateTable(table)
+                    if is_new && table.table.kind == TableKind::Table && !table.table.temporary =>
+                {
+                    self.entry(&Name::of(table)).created_at = Some(ddl.commit_ts);
                 }
                 // The destination converts the values by its own rules.
                 SchemaChange::AlterTable { before, after }
@@ -245,6 +261,22 @@ mod tests {
     use binlog_catalog::TableRef;
 
     use super::*;
+
+    #[test]
+    fn a_new_table_is_due_once_under_its_last_name() {
+        let table = |name: &str| TableRef {
+            schema: "shop".into(),
+            table: Table { name: name.into(), ..Table::default() }.into(),
+        };
+        let mut states = States::default();
+        states
+            .follow(&binlog_snapshot::ddl_of(CommitTs::new(10), vec![SchemaChange::CreateTable(table("a"))]));
+        let rename = SchemaChange::RenameTable { before: table("a"), after: table("b") };
+        states.follow(&binlog_snapshot::ddl_of(CommitTs::new(20), vec![rename]));
+        assert_eq!(states.take_created(|at| at < CommitTs::new(10)), []);
+        assert_eq!(states.take_created(|at| at == CommitTs::new(10)), [Name::new("shop", "b")]);
+        assert_eq!(states.take_created(|_| true), []);
+    }
 
     #[test]
     fn version_1_opens_and_an_order_follows_its_table_once() {

@@ -45,9 +45,12 @@ pub(super) async fn run(
     if differences.is_empty() {
         tracing::info!(table = %name, %position, "the table is equal");
         let is_lossy = tables.with(name, |state| std::mem::take(&mut state.is_lossy)).unwrap_or(false);
-        access
-            .doubts
-            .settle(&target.to_string(), position, |doubt| repairs::ends_if_equal(doubt, position, is_lossy));
+        let is_importing = repairs::is_importing(access, position).await?;
+        let ends = |doubt: &Doubt| {
+            let may_get_rows = is_importing && doubt.cause == DoubtCause::Import;
+            !may_get_rows && repairs::ends_if_equal(doubt, position, is_lossy)
+        };
+        access.doubts.settle(&target.to_string(), position, ends);
         tables.with(name, |state| {
             (state.equal_as_of, state.differences, state.problem) = (Some(position), None, None)
         });

@@ -134,6 +134,7 @@ impl Upkeep {
             orders::compare(context, None).await?;
             context.tables.lock().scheduled_at = now;
         }
+        repairs::compare_new_tables(&self.access);
         let planned = repairs::plan_all(&self.access).await;
         context.tables.save().and(planned.map_err(Error::from))
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use binlog_types::{CommitTs, Doubt, DoubtCause, Range, Ts};
+use binlog_types::{CommitTs, Doubt, DoubtCause};
 
 use super::access::Access;
 use crate::name::Name;
@@ -11,10 +11,10 @@ use crate::source::failure::Failure;
 use crate::table_states::{CopyOrder, TableState};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
-/// Nothing tells when BR has written its last file. So an import counts as running for this long.
+/// Nothing tells when an older BR has written its last file. So an import counts as running for this long.
 const IMPORT_TIME: Duration = Duration::from_secs(600);
 /// Pumps note a running import every two seconds.
-const IMPORT_SILENCE_MILLIS: u64 = 30_000;
+const IMPORT_SILENCE: Duration = Duration::from_secs(30);
 /// A doubt about more tables is left to the operator. The list of doubts could not name them all.
 const MAX_NAMED_TABLES: usize = 2000;
 
@@ -126,10 +126,24 @@ pub(super) async fn plan_all(access: &Access) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn is_importing(access: &Access, now: CommitTs) -> Result<bool, Failure> {
-    let after = Ts::compose(now.ts().physical().saturating_sub(IMPORT_SILENCE_MILLIS), 0).into();
-    let imports = access.context.cluster.registry.imports().await?;
-    Ok(imports.values().any(|import| import.doubt_in(Range { after, through: CommitTs::MAX }).is_some()))
+/// Whether an import has run shortly before `position`, or later.
+pub(super) async fn is_importing(access: &Access, position: CommitTs) -> Result<bool, Failure> {
+    let last_seen = access.context.cluster.registry.import_last_seen().await?;
+    Ok(last_seen.is_some_and(|last_seen| time_between(last_seen, position) < IMPORT_SILENCE))
+}
+
+/// Orders a comparison of each table that was created a while ago. Tools that import files create their tables first,
+/// and some leave no other trace.
+pub(super) fn compare_new_tables(access: &Access) {
+    let now = access.context.applied_through();
+    let due =
+        access.context.tables.lock().take_created(|created_at| time_between(created_at, now) >= IMPORT_TIME);
+    if access.settings.repairs_per_day == 0 {
+        return;
+    }
+    for name in due.iter().filter(|name| access.purpose(name).is_none()) {
+        access.context.tables.with(name, |state| state.order_comparison(now, true));
+    }
 }
 
 /// Replaces a doubt about unknown tables with one about each table.
@@ -162,6 +176,8 @@ async fn name_tables(access: &Access, doubt: &Doubt) -> Result<(), Failure> {
 
 #[cfg(test)]
 mod tests {
+    use binlog_types::Ts;
+
     use super::*;
 
     fn minute(number: u64) -> CommitTs {

@@ -172,7 +172,8 @@ impl Recorder {
             Some((key_id, handle)) => {
                 let Some(target) = self.schema.target(key_id) else {
                     let notice = &mut open.notice;
-                    if let (None, Some(row)) = (images.old, images.new) {
+                    // An import may wait and sort for hours. So each step of its job counts, most of all the last one.
+                    if let Some(row) = images.new {
                         notice.imported_tables.extend(self.schema.imported_table(key_id, handle, row.into()));
                     }
                     let is_unknown = key_id <= MAX_GLOBAL_ID && self.schema.table_with(key_id).is_none();

@@ -309,7 +309,7 @@ fn imported_rows_put_their_table_in_doubt() {
 
 /// The columns are the first ones of `CreateImportJobs` in <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/session/bootstrap.go>.
 #[test]
-fn a_new_job_of_import_into_puts_its_table_in_doubt() {
+fn each_step_of_import_into_puts_its_table_in_doubt() {
     let mut snapshot = snapshot();
     let jobs = TableBuilder::new(TableId(50), "tidb_import_jobs", SchemaVersion(0))
         .column("id", ColumnType::bigint().not_null())
@@ -323,7 +323,7 @@ fn a_new_job_of_import_into_puts_its_table_in_doubt() {
         .objects
         .extend([meta::database_object(&system, SchemaVersion(0)).unwrap(), jobs.unwrap().unwrap()]);
     let (new_job, later_step) = (code(50, 1, None, Some(10)), code(50, 1, Some(10), Some(10)));
-    assert_eq!(events_from(snapshot, None, vec![vec![new_job], vec![later_step]]), ["doubt d.t"]);
+    assert_eq!(events_from(snapshot, None, vec![vec![new_job], vec![later_step]]), ["doubt d.t"; 2]);
 }
 
 #[test]

@@ -96,7 +96,7 @@ impl Schema {
         self.tables.table_with(key_id)
     }
 
-    /// The table that an `IMPORT INTO` fills, if this is a new row of TiDB's list of imports.
+    /// The table that an `IMPORT INTO` fills, if this is a row of TiDB's list of imports.
     pub(crate) fn imported_table(&self, key_id: i64, handle: &[u8], row: Bytes) -> Option<i64> {
         self.tables.imported_table(key_id, handle, row)
     }

@@ -1,6 +1,6 @@
 //! Imports of files into the source that name no table anywhere.
 //!
-//! Since 7.1, Lightning in physical mode and `IMPORT INTO` have a key in PD's etcd while they run: see
+//! Since 7.1, Lightning in physical mode, `IMPORT INTO` and newer restores of BR have a key in PD's etcd while they run: see
 //! <https://github.com/pingcap/tidb/blob/v7.5.0/br/pkg/utils/register.go>. Pumps note these keys in the registry, so that
 //! readers learn of them later, too.
 
@@ -16,6 +16,8 @@ const ENTRY: &str = "imports";
 const TASK_PREFIX: &str = "/tidb/brie/import/";
 const LIGHTNING: &str = "lightning/";
 const IMPORT_INTO: &str = "import-into/";
+/// BR, and the SQL statement RESTORE.
+const RESTORE: &str = "restore/";
 /// Beyond this number, the oldest two imports become one.
 const MAX_IMPORTS: usize = 200;
 
@@ -29,7 +31,7 @@ pub struct Import {
 impl Import {
     /// Returns the doubt for a reader of `range`. `None`: the import ran at another time.
     pub fn doubt_in(&self, range: Range) -> Option<Doubt> {
-        let reason = "Lightning or IMPORT INTO has put rows as files into tables that it does not name";
+        let reason = "Lightning or IMPORT INTO has put rows as files into tables that it does not name, or a restore has";
         (range.after < self.last_seen && self.first_seen <= range.through)
             .then(|| Doubt::about_all(self.first_seen, DoubtCause::Import, reason))
     }
@@ -40,9 +42,26 @@ struct Imports {
     /// The version of the format. A later one only adds fields.
     version: u32,
     tasks: BTreeMap<String, Import>,
+    /// When a pump last saw an import whose table the capture names. Such an import is not in `tasks`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    named_last_seen: Option<CommitTs>,
 }
 
 impl Imports {
+    /// Notes the keys under [`TASK_PREFIX`].
+    fn with_keys(mut self, keys: &[String], now: CommitTs, captures: bool) -> Self {
+        let is_named = |key: &String| captures && key.starts_with(IMPORT_INTO);
+        if keys.iter().any(is_named) {
+            self.named_last_seen = self.named_last_seen.max(Some(now));
+        }
+        let unnamed: Vec<String> = keys.iter().filter(|key| !is_named(key)).cloned().collect();
+        self.with(&unnamed, now)
+    }
+
+    fn last_seen(&self) -> Option<CommitTs> {
+        self.tasks.values().map(|import| import.last_seen).chain(self.named_last_seen).max()
+    }
+
     fn with(self, running: &[String], now: CommitTs) -> Self {
         let mut tasks = self.tasks;
         for name in running {
@@ -56,21 +75,23 @@ impl Imports {
         if let (Some(earliest), Some((_, oldest))) = (earliest, tasks.first_mut()) {
             oldest.first_seen = oldest.first_seen.min(earliest);
         }
-        Imports { version: 1, tasks: tasks.into_iter().collect() }
+        Imports { version: 1, tasks: tasks.into_iter().collect(), named_last_seen: self.named_last_seen }
     }
 }
 
 impl Registry {
-    /// Notes the imports that run now. A pump that `captures` leaves `IMPORT INTO` out, because it learns its table.
+    /// Notes the imports that run now. If the pump `captures`, an `IMPORT INTO` puts only its own table in doubt.
     ///
     /// # Errors
     /// When the registry cannot be reached.
     pub async fn note_imports(&self, now: CommitTs, captures: bool) -> Result<(), Error> {
         let Backend::Etcd(etcd) = &self.backend else { return Ok(()) };
         let mut running = etcd.names_under(TASK_PREFIX).await?;
-        running.retain(|name| name.starts_with(LIGHTNING) || !captures && name.starts_with(IMPORT_INTO));
+        running.retain(|name| [LIGHTNING, IMPORT_INTO, RESTORE].iter().any(|kind| name.starts_with(kind)));
         if !running.is_empty() {
-            let add = move |earlier: Option<Imports>| earlier.unwrap_or_default().with(&running, now);
+            let add = move |earlier: Option<Imports>| {
+                earlier.unwrap_or_default().with_keys(&running, now, captures)
+            };
             self.update_entry(ENTRY, add).await?;
         }
         Ok(())
@@ -82,6 +103,14 @@ impl Registry {
     /// When the registry cannot be reached, or the entry is unreadable.
     pub async fn imports(&self) -> Result<BTreeMap<String, Import>, Error> {
         Ok(self.read_entry::<Imports>(ENTRY).await?.unwrap_or_default().tasks)
+    }
+
+    /// When a pump last saw an import of any kind run. `None`: never.
+    ///
+    /// # Errors
+    /// As [`Registry::imports`].
+    pub async fn import_last_seen(&self) -> Result<Option<CommitTs>, Error> {
+        Ok(self.read_entry::<Imports>(ENTRY).await?.unwrap_or_default().last_seen())
     }
 }
 
@@ -106,6 +135,18 @@ mod tests {
             ranges.map(|(after, through)| is_doubted(&read, after, through)),
             [false, true, true, false]
         );
+    }
+
+    #[test]
+    fn a_captured_import_into_counts_as_running_but_doubts_no_other_table() {
+        let keys = ["import-into/1".to_owned()];
+        let imports = Imports::default().with_keys(&keys, CommitTs::new(10), true);
+        let frozen = include_str!("../../../../testdata/formats/imports-1-named.json").trim_end();
+        assert_eq!(serde_json::to_string(&imports).unwrap(), frozen);
+        let read: Imports = serde_json::from_str(frozen).unwrap();
+        assert_eq!(read.last_seen(), Some(CommitTs::new(10)));
+        assert!(!is_doubted(&read, 0, 20));
+        assert!(is_doubted(&Imports::default().with_keys(&keys, CommitTs::new(10), false), 0, 20));
     }
 
     #[test]
