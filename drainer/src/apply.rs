@@ -227,7 +227,7 @@ impl Applier {
     /// position.
     async fn submit_from_log(&mut self, mut reader: Blocking<relay::Reader>) -> Result<(), Error> {
         loop {
-            let events = reader.run(relay::Reader::next_events).await?;
+            let events = reader.run(|reader| Ok(reader.next_events()?)).await?;
             if events.is_empty() {
                 return Ok(());
             }

@@ -177,6 +177,24 @@ pub enum Error {
     /// Binlog files cannot be read further.
     #[error("cannot read the binlog files")]
     ArchiveFailed(#[from] binlog_formats::files::Error),
+    /// A relay log cannot be read further.
+    #[error("cannot read the relay log")]
+    RelayLogFailed(#[from] binlog_formats::relay::Error),
+    /// The range begins before a relay log, or ends after it.
+    #[error(
+        "{holder} does not cover the range: it reaches only from {covered}. A drainer deletes the files that it has applied, and \
+         writes nothing while it is down. Read from the pumps: reparo restore -from pd://PD:2379 -after-tso {} -stop {} -into URL",
+        requested.after,
+        requested.through
+    )]
+    RelayLogTooShort {
+        /// The relay log.
+        holder: String,
+        /// The times between which it is complete.
+        covered: String,
+        /// The range.
+        requested: binlog_types::Range,
+    },
     /// The texts of the DDLs in binlog files do not tell enough about a table.
     #[error(
         "the binlog files do not tell SQLite enough at commit_ts {commit_ts}: {why}. Restore into a new file, and \

@@ -1,11 +1,13 @@
 //! Opens the source of a range, checks it, and reads from it.
 
 mod archive_ends;
+mod binlog_files;
 mod duplicates;
 mod file_reader;
 pub(crate) mod files;
 pub(crate) mod pump_info;
 pub(crate) mod pumps;
+mod relay_log;
 mod replicas;
 pub(crate) mod store_dir;
 mod stores;
@@ -28,7 +30,7 @@ use crate::settings::{RangeSettings, RunningPumps, Source};
 pub enum RangeFeed {
     /// Running pumps, and the store directories of pumps that do not run.
     Pumps(Box<Pumps>),
-    /// Binlog files of a drainer.
+    /// Binlog files of a drainer, or its relay log.
     Files(Box<Files>),
 }
 
@@ -80,15 +82,20 @@ impl RangeFeed {
     pub fn cluster(&self) -> ClusterId {
         match self {
             RangeFeed::Pumps(pumps) => pumps.cluster,
-            RangeFeed::Files(_) => ClusterId(0),
+            RangeFeed::Files(files) => files.cluster().unwrap_or(ClusterId(0)),
         }
+    }
+
+    /// Whether the source is a relay log. It has only what its drainer has applied, under the names of the destination.
+    pub fn is_relay_log(&self) -> bool {
+        matches!(self, RangeFeed::Files(files) if files.is_relay_log())
     }
 
     /// A text that identifies the source.
     pub fn source_name(&self) -> String {
         match self {
             RangeFeed::Pumps(_) => format!("cluster {}", self.cluster()),
-            RangeFeed::Files(files) => format!("binlog files that begin at {}", files.first_commit_ts()),
+            RangeFeed::Files(files) => files.source_name(),
         }
     }
 

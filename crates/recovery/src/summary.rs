@@ -35,6 +35,8 @@ pub struct Summary {
 
 /// How the note about a table in doubt begins.
 const IN_DOUBT: &str = "IN DOUBT: ";
+/// How the name of a source begins that is a relay log.
+const RELAY_LOG: &str = "the relay log in ";
 
 impl Summary {
     /// The tables that may differ from the source, each as `DATABASE.TABLE, since …: reason`.
@@ -70,6 +72,10 @@ impl Summary {
         self.earlier_gaps = saved_gaps.into_iter().filter(|gap| !own_gaps.contains(gap)).collect();
     }
 
+    fn is_of_relay_log(&self) -> bool {
+        self.sources.iter().any(|source| source.starts_with(RELAY_LOG))
+    }
+
     /// Returns the range as times and as TSOs.
     pub(crate) fn range_text(&self) -> String {
         let (after, through) = (self.range.after, self.range.through);
@@ -103,6 +109,10 @@ impl Summary {
             writeln!(f, "GAP, accepted by an earlier restore: {gap}")?;
         }
         match self.gaps.len() + self.earlier_gaps.len() {
+            0 if self.is_of_relay_log() => writeln!(
+                f,
+                "a relay log has what this drainer applied: nothing that it filtered or skipped, and no word of tables in doubt"
+            ),
             0 => writeln!(f, "no gaps"),
             gaps => writeln!(f, "{gaps} gap(s)"),
         }
@@ -111,7 +121,8 @@ impl Summary {
 
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "restored all changes {}", self.range_text())?;
+        let what = if self.is_of_relay_log() { "what this drainer applied" } else { "all changes" };
+        writeln!(f, "restored {what} {}", self.range_text())?;
         writeln!(f, "read from {}", self.sources.join(", "))?;
         self.write_remarks(f)?;
         self.write_next(f)?;

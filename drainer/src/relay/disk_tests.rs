@@ -4,6 +4,7 @@ use std::path::Path;
 use std::process::Command;
 
 use binlog_catalog::Event;
+use binlog_formats::relay::{Coverage, Error as LogError};
 use binlog_testdisk::{Disk, bits, flip_bit, rounds, seed};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
@@ -71,7 +72,7 @@ fn after_a_power_failure_the_log_has_all_that_the_sink_has_got() {
                 }
                 Err(RelayError::NoLog { .. }) => assert_eq!(applied, FIRST),
                 // The disk has written a later sector, but not an earlier one. The error tells where to cut the file.
-                Err(RelayError::Damaged { path, offset, through }) => {
+                Err(RelayError::Log(LogError::Damaged { path, offset, through })) => {
                     assert!(through >= ts(applied), "complete through {through}, applied {applied}");
                     std::fs::File::options().write(true).open(path).unwrap().set_len(offset).unwrap();
                     disk.sync_everything();
@@ -100,10 +101,10 @@ fn a_flipped_bit_never_changes_what_a_recovery_applies() {
     for bit in (last_record..last_record + 96).chain(bits(&file) - 40..bits(&file)).chain(anywhere) {
         flip_bit(&file, bit);
         let found = recovered(dir.path(), FIRST);
-        assert!(matches!(found, Err(RelayError::Damaged { .. })), "bit {bit}: {found:?}");
+        assert!(matches!(found, Err(RelayError::Log(LogError::Damaged { .. }))), "bit {bit}: {found:?}");
         flip_bit(&file, bit);
     }
-    let load = || super::coverage::Coverage::load(dir.path());
+    let load = || Coverage::load(dir.path());
     let intact = load().unwrap();
     for bit in 0..bits(&coverage) {
         flip_bit(&coverage, bit);

@@ -4,26 +4,24 @@
 //! the source never had. Normally the next start repairs that. If the source is gone, [`recover`] repairs it from the
 //! relay log.
 //!
-//! The files have the names and the framing of binlog files. Their payloads are messages of `binlog_formats::messages`.
+//! `binlog_formats::relay` reads the files.
 //!
 //! **Invariant:** the sink gets an event only when the log has all events of its commit_ts, and they are durable.
 //!
 //! **Invariant:** the log has each event after the checkpoint once, in order.
 
 mod blocking;
-mod coverage;
 #[cfg(test)]
 mod disk_tests;
 mod error;
-mod reader;
 mod recovery;
 mod survey;
 #[cfg(test)]
 mod tests;
 mod writer;
 
+pub(crate) use binlog_formats::relay::Reader;
 pub(crate) use blocking::{Blocking, run_blocking};
 pub use error::RelayError;
-pub(crate) use reader::Reader;
 pub(crate) use recovery::recover;
 pub(crate) use writer::{Ready, Start, Writer};

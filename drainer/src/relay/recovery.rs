@@ -8,14 +8,13 @@ use binlog_catalog::Event;
 use binlog_database::{Destination, Session};
 use binlog_formats::files::framing::list_files;
 use binlog_formats::messages::Decoded;
+use binlog_formats::relay::{Coverage, Reader};
 use binlog_sink::{Checkpoint, Sink, TableMapper};
 use binlog_types::{ClusterId, CommitTs, SchemaVersion};
 use jiff::tz::TimeZone;
 
 use super::blocking::{Blocking, run_blocking};
-use super::coverage::Coverage;
 use super::error::RelayError;
-use super::reader::Reader;
 use super::survey::Survey;
 use crate::Error;
 use crate::reader_state::ReaderStateFile;
@@ -28,7 +27,7 @@ pub(crate) async fn recover(
     destination: &Destination,
     dir: &Path,
 ) -> Result<CommitTs, Error> {
-    let coverage = Coverage::load(dir)?;
+    let coverage = Coverage::load(dir).map_err(RelayError::from)?;
     if coverage.is_none() && list_files(dir).map_err(RelayError::from)?.is_empty() {
         return Err(RelayError::NoLog { dir: dir.to_owned() }.into());
     }
@@ -53,7 +52,9 @@ pub(crate) async fn recover(
         opened => opened?,
     };
     if end == position
-        && coverage.zip(checkpoint).is_some_and(|(log, checkpoint)| log.was_bypassed(checkpoint))
+        && coverage
+            .zip(checkpoint)
+            .is_some_and(|(log, saved)| log.was_bypassed(saved.commit_ts, saved.consistent))
     {
         return Err(RelayError::Bypassed { checkpoint: position }.into());
     }
@@ -136,7 +137,7 @@ struct Recovery<'a> {
 impl Recovery<'_> {
     async fn apply_all(&mut self, mut reader: Blocking<Reader>) -> Result<(), Error> {
         loop {
-            let events = reader.run(Reader::next_events).await?;
+            let events = reader.run(|reader| Ok(reader.next_events()?)).await?;
             if events.is_empty() {
                 break;
             }

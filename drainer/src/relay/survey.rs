@@ -3,12 +3,11 @@
 use std::path::Path;
 
 use binlog_formats::files::framing::list_files;
+use binlog_formats::relay::{Bookmark, Coverage, Error as LogError, Reader};
 use binlog_types::{CommitTs, Range};
 use jiff::tz::TimeZone;
 
-use super::coverage::Coverage;
 use super::error::RelayError;
-use super::reader::{Bookmark, Reader};
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Survey {
@@ -41,11 +40,9 @@ impl Survey {
         let end = reader.complete();
         if let Some(Coverage { after, through, .. }) = coverage {
             if file != first_file {
-                return Err(RelayError::MissingFile {
-                    dir: dir.to_owned(),
-                    index: first_file,
-                    through: after,
-                });
+                let missing =
+                    LogError::MissingFile { dir: dir.to_owned(), index: first_file, through: after };
+                return Err(missing.into());
             }
             if !(after..=end.commit_ts).contains(&checkpoint) {
                 return Err(RelayError::NotCovered {

@@ -12,13 +12,13 @@ use binlog_catalog::{
 use binlog_formats::files::WriterOptions;
 use binlog_formats::files::framing::list_files;
 use binlog_formats::messages::Decoded;
+use binlog_formats::relay::{Coverage, Error as LogError};
 use binlog_sink::Checkpoint;
 use binlog_testkit::fixtures;
 use binlog_types::{ClusterId, CommitTs, JobId, SchemaVersion, StartTs, SystemClock, TableId};
 use jiff::tz::TimeZone;
 use tempfile::tempdir;
 
-use super::coverage::Coverage;
 use super::recovery::open_reader;
 use super::{Reader, Ready, RelayError, Start, Writer};
 use crate::fuzz::drive;
@@ -247,7 +247,7 @@ fn a_transaction_that_has_vanished_from_the_log_is_an_error() {
     write(&mut log, &[chunk(10, 0, Some(1))], 9);
     fs::remove_file(&list_files(dir.path()).unwrap()[0].path).unwrap();
     let Ready::InLog(mut reader) = log.write(vec![chunk(10, 1, None)], ts(10)).unwrap() else { panic!() };
-    assert!(matches!(reader.next_events(), Err(RelayError::Damaged { .. })));
+    assert!(matches!(reader.next_events(), Err(LogError::Damaged { .. })));
 }
 
 #[test]
@@ -278,7 +278,7 @@ fn the_log_of_a_killed_drainer_is_kept_when_it_is_replaced() {
 fn relay_log(data: &[u8]) {
     drive::with_file("binlog-0000000000000000-20190101010101", data, |dir| {
         if data.starts_with(b"{") {
-            fs::write(dir.join(super::coverage::FILE_NAME), data).unwrap();
+            fs::write(dir.join(Coverage::FILE_NAME), data).unwrap();
         }
         if let Ok((mut reader, ..)) =
             Coverage::load(dir).and_then(|coverage| open_reader(dir, coverage, ts(5)))
@@ -296,6 +296,6 @@ fn no_relay_log_makes_the_recovery_panic() {
         &[txn(10), ddl(20, true), chunk(20, 0, Some(1)), chunk(20, 1, None)],
         20,
     );
-    let files = [paths(dir.path()).remove(0), dir.path().join(super::coverage::FILE_NAME)];
+    let files = [paths(dir.path()).remove(0), dir.path().join(Coverage::FILE_NAME)];
     drive::drive(&[("relay_log", relay_log)], &files.map(|path| fs::read(path).unwrap()));
 }

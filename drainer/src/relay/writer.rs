@@ -10,13 +10,12 @@ use binlog_formats::files::framing::{MAX_PAYLOAD, RecordFile, list_files, new_pa
 use binlog_formats::files::{FileInfo, WriterOptions};
 use binlog_formats::messages::Encoder;
 use binlog_formats::messages::message::Binlog;
+use binlog_formats::relay::{Bookmark, Coverage, Error as LogError, Reader};
 use binlog_sink::Checkpoint;
 use binlog_types::{ClusterId, CommitTs};
 use prost::Message as _;
 
-use super::coverage::{self, Coverage};
 use super::error::RelayError;
-use super::reader::{Bookmark, Reader};
 use super::survey::Survey;
 
 /// The most bytes of messages in a record.
@@ -84,12 +83,13 @@ impl Writer {
         let survey = position.filter(|_| old.is_some()).map(|position| Survey::take(dir, old, position));
         let (coverage, end) = match survey {
             Some(Ok(Survey { coverage: Some(coverage), end, .. })) => {
-                let was_bypassed =
-                    start.checkpoint.is_some_and(|checkpoint| coverage.was_bypassed(checkpoint));
+                let was_bypassed = start
+                    .checkpoint
+                    .is_some_and(|saved| coverage.was_bypassed(saved.commit_ts, saved.consistent));
                 let needed_through = if was_bypassed { start.now } else { coverage.needed_through };
                 (Coverage { needed_through, ..coverage }, end)
             }
-            Some(Err(error @ RelayError::File { .. })) => return Err(error),
+            Some(Err(error @ RelayError::Log(LogError::File { .. }))) => return Err(error),
             unusable => {
                 if let Some(Err(why)) = unusable {
                     tracing::warn!(%why, "beginning a new relay log");
@@ -265,7 +265,7 @@ fn keep_copy(dir: &Path, files: &[FileInfo], now: CommitTs) -> Result<(), RelayE
     }
     let copy = dir.join(format!("replaced-{now}"));
     fs::create_dir_all(&copy).map_err(RelayError::file("create", &copy))?;
-    let names = files.iter().map(|file| file.name.text.as_str()).chain([coverage::FILE_NAME]);
+    let names = files.iter().map(|file| file.name.text.as_str()).chain([Coverage::FILE_NAME]);
     for name in names.filter(|name| dir.join(name).exists() && !copy.join(name).exists()) {
         fs::hard_link(dir.join(name), copy.join(name))
             .map_err(RelayError::file("create", &copy.join(name)))?;

@@ -1,8 +1,10 @@
 //! Reads the records of one uncompressed file, with little memory.
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read as _, Seek as _, SeekFrom, Take};
+use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Take};
+use std::os::unix::fs::FileExt as _;
 use std::path::Path;
+use std::sync::Arc;
 
 use binlog_types::CommitTs;
 
@@ -28,11 +30,38 @@ pub enum CheckedRecord {
     },
 }
 
+/// Reads a file at an offset of its own.
+#[derive(Debug)]
+struct SharedFile {
+    file: Arc<File>,
+    offset: u64,
+}
+
+impl Read for SharedFile {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let len = self.file.read_at(buffer, self.offset)?;
+        self.offset += len as u64;
+        Ok(len)
+    }
+}
+
+impl Seek for SharedFile {
+    fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
+        let offset = match to {
+            SeekFrom::Start(offset) => Some(offset),
+            SeekFrom::Current(distance) => self.offset.checked_add_signed(distance),
+            SeekFrom::End(distance) => self.file.metadata()?.len().checked_add_signed(distance),
+        };
+        self.offset = offset.ok_or(io::ErrorKind::InvalidInput)?;
+        Ok(self.offset)
+    }
+}
+
 /// Reads each record twice: first to check it, then as a stream. So a record can be larger than memory.
 #[derive(Debug)]
 pub struct CheckedRecords {
     /// Its limit is the unread rest of the current payload.
-    payload: Take<BufReader<File>>,
+    payload: Take<BufReader<SharedFile>>,
     payload_end: u64,
     next_offset: u64,
     file_len: u64,
@@ -44,9 +73,16 @@ impl CheckedRecords {
     /// # Errors
     /// When the file cannot be read.
     pub fn open(path: &Path, offset: u64) -> io::Result<Self> {
-        let file = File::open(path)?;
+        Self::of_file(Arc::new(File::open(path)?), offset)
+    }
+
+    /// Like [`CheckedRecords::open`], for a file that others may read, too.
+    ///
+    /// # Errors
+    /// When the file cannot be read.
+    pub fn of_file(file: Arc<File>, offset: u64) -> io::Result<Self> {
         let file_len = file.metadata()?.len();
-        let payload = BufReader::with_capacity(1 << 20, file).take(0);
+        let payload = BufReader::with_capacity(1 << 20, SharedFile { file, offset: 0 }).take(0);
         Ok(CheckedRecords { payload, payload_end: 0, next_offset: offset, file_len })
     }
 
@@ -72,9 +108,9 @@ impl CheckedRecords {
                 CheckedRecord::Intact { commit_ts, end: self.next_offset }
             }
             Record::Damaged(_) => {
-                self.next_offset = next_record(reader.get_ref(), offset + 1)?.unwrap_or(self.file_len);
+                self.next_offset = next_record(&reader.get_ref().file, offset + 1)?.unwrap_or(self.file_len);
                 let is_interrupted =
-                    self.next_offset == self.file_len && is_interrupted(reader.get_ref(), offset)?;
+                    self.next_offset == self.file_len && is_interrupted(&reader.get_ref().file, offset)?;
                 self.payload_end = reader.seek(SeekFrom::Start(self.next_offset))?;
                 CheckedRecord::Damaged { offset, is_interrupted }
             }

@@ -13,7 +13,7 @@ use crate::reader::ReaderMessage;
 use crate::settings::FileDecoding;
 
 /// The payload of a batch has about this size.
-const BATCH_BYTES: usize = 4 << 20;
+pub(super) const BATCH_BYTES: usize = 4 << 20;
 
 /// Reads and decodes records. It blocks.
 pub(super) struct FileReader {
@@ -176,7 +176,7 @@ impl FileReader {
 }
 
 /// Whether the filter selects a DDL that has only its text.
-fn selects_text(filter: &TableFilter, ddl: &Ddl) -> bool {
+pub(super) fn selects_text(filter: &TableFilter, ddl: &Ddl) -> bool {
     let statement = Statement::parse(&ddl.query);
     // These also change the rows of other tables than their subject.
     let changes_selected_rows = |effect: &StatementEffect| match effect {

@@ -1,35 +1,35 @@
-//! Reads the binlog files of a drainer. They contain decoded events.
+//! Reads what a drainer has written into a directory: its binlog files, or its relay log.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use binlog_catalog::{SchemaChange, TableFilter};
-use binlog_formats::files::{Archive, Part};
-use binlog_types::{CommitTs, Range, TableId, local_time};
+use binlog_catalog::TableFilter;
+use binlog_formats::files::Archive;
+use binlog_formats::relay::OpenLog;
+use binlog_types::{ClusterId, CommitTs, Range, TableId};
 use tokio::sync::mpsc;
+use tokio::task::spawn_blocking;
 
-use super::file_reader::FileReader;
+use super::binlog_files::BinlogFiles;
+use super::relay_log::RelayLog;
 use crate::error::Error;
 use crate::holding::Holding;
-use crate::missing_binlogs::{CompletenessCheck, find_gap};
-use crate::names::{self, TableName};
+use crate::missing_binlogs::CompletenessCheck;
+use crate::names::TableName;
 use crate::reader::{RangeReader, send_messages};
 use crate::settings::{FileDecoding, RangeSettings};
 
 /// How many batches may wait for the receiver.
 const MAX_QUEUED_BATCHES: usize = 4;
 
-/// A directory of binlog files.
+/// A directory of binlog files, or a relay log.
 #[derive(Debug)]
-pub struct Files {
-    archive: Archive,
-    decoding: FileDecoding,
-    /// Whether to skip corrupt parts of the files, and report them as gaps. Otherwise they are errors.
-    allow_corrupt: bool,
-    /// The commit_ts of the last record.
-    last_commit_ts: CommitTs,
-    /// Whether our drainer has written the last record.
-    has_details: bool,
+pub struct Files(Kind);
+
+#[derive(Clone, Debug)]
+enum Kind {
+    Binlogs(BinlogFiles),
+    Relay(RelayLog),
 }
 
 impl Files {
@@ -40,110 +40,129 @@ impl Files {
     pub async fn open(dir: &Path, decoding: FileDecoding, settings: &RangeSettings) -> Result<Self, Error> {
         let (dir, spool_dir, allow_corrupt) =
             (dir.to_owned(), settings.spool_dir.clone(), settings.allow_gaps);
-        let open =
-            move || Self::open_blocking(Archive::open_with_spool(&dir, spool_dir)?, decoding, allow_corrupt);
-        let opened = tokio::task::spawn_blocking(open).await;
-        opened.unwrap_or(Err(Error::ReaderPanicked { position: CommitTs::ZERO }))
+        let open = move || {
+            if OpenLog::is_in(&dir) {
+                return Ok(Kind::Relay(RelayLog { log: OpenLog::open(&dir)?, decoding }));
+            }
+            let archive = Archive::open_with_spool(&dir, spool_dir)?;
+            BinlogFiles::open(archive, decoding, allow_corrupt).map(Kind::Binlogs)
+        };
+        blocking(CommitTs::ZERO, open).await.map(Files)
     }
 
-    fn open_blocking(archive: Archive, decoding: FileDecoding, allow_corrupt: bool) -> Result<Self, Error> {
-        // Start at the last file with a record. The earlier ones need not be read.
-        let after = archive.files().iter().rev().find_map(|f| f.first).unwrap_or_default();
-        let mut records = archive.records(Range { after, through: CommitTs::MAX });
-        while if allow_corrupt { records.next_intact()? } else { records.next()? }.is_some() {}
-        let (last_commit_ts, has_details) = (records.complete_through(), records.last_has_details());
-        Ok(Files { archive, decoding, allow_corrupt, last_commit_ts, has_details })
+    pub(super) fn is_relay_log(&self) -> bool {
+        matches!(self.0, Kind::Relay(_))
+    }
+
+    /// `None`: the files do not name their cluster.
+    pub(super) fn cluster(&self) -> Option<ClusterId> {
+        match &self.0 {
+            Kind::Binlogs(_) => None,
+            Kind::Relay(relay) => relay.log.cluster(),
+        }
+    }
+
+    /// A text that identifies the files, even after they were moved.
+    pub(super) fn source_name(&self) -> String {
+        match &self.0 {
+            Kind::Binlogs(files) => format!("binlog files that begin at {}", files.first_commit_ts()),
+            // Its start moves while its drainer runs.
+            Kind::Relay(_) => format!("a relay log of cluster {}", self.cluster().unwrap_or(ClusterId(0))),
+        }
     }
 
     pub(super) fn part_names(&self) -> Vec<String> {
-        vec![format!("{} binlog file(s) in {}", self.archive.files().len(), self.archive.dir().display())]
-    }
-
-    /// The commit_ts of the first record. It identifies the files, even after they were moved.
-    pub(super) fn first_commit_ts(&self) -> CommitTs {
-        self.archive.first().unwrap_or_default()
+        match &self.0 {
+            Kind::Binlogs(files) => files.part_names(),
+            Kind::Relay(relay) => vec![relay.name()],
+        }
     }
 
     /// Tells the user where the files start and end.
     pub(super) fn notes(&self, range: Range) -> Vec<String> {
-        let text = |position: &str, ts: CommitTs, missing: &str| {
-            format!(
-                "note: the {position} record of the files is at {ts} ({}); {missing} changes are not in them",
-                local_time(ts.ts())
-            )
-        };
-        let starts_late = self.first_commit_ts() > range.after && range.after != CommitTs::ZERO;
-        let first_note = starts_late.then(|| text("first", self.first_commit_ts(), "earlier"));
-        first_note.into_iter().chain([text("last", self.last_commit_ts, "later")]).collect()
+        match &self.0 {
+            Kind::Binlogs(files) => files.notes(range),
+            // Both of its ends are checked.
+            Kind::Relay(_) => Vec::new(),
+        }
     }
 
     /// What the files have.
     pub(crate) fn holding(&self) -> Holding {
-        let after = self.first_commit_ts().ts().prev().into();
-        Holding {
-            name: format!("binlog files in {}", self.archive.dir().display()),
-            range: Range { after, through: self.last_commit_ts },
-            gaps: self.archive.gaps(),
+        match &self.0 {
+            Kind::Binlogs(files) => files.holding(),
+            Kind::Relay(relay) => relay.holding(),
         }
     }
 
-    /// The commit_ts of the last record.
+    /// Where the files end.
     pub(super) fn last_commit_ts(&self) -> CommitTs {
-        self.last_commit_ts
+        match &self.0 {
+            Kind::Binlogs(files) => files.last_commit_ts(),
+            Kind::Relay(relay) => relay.log.range().through,
+        }
     }
 
-    /// Finds missing binlogs of `range`. The range ends with the last record of the files: nothing tells whether later binlogs exist.
+    /// Finds missing binlogs of `range`.
     pub(super) fn completeness(&self, range: Range) -> CompletenessCheck {
-        let holder = format!("binlog files in {}", self.archive.dir().display());
-        let gaps = self.archive.gaps();
-        let findings = gaps.iter().filter_map(|gap| find_gap(&holder, range, CommitTs::ZERO, gap));
-        (Range { after: range.after, through: range.through.min(self.last_commit_ts) }, findings.collect())
+        match &self.0 {
+            Kind::Binlogs(files) => files.completeness(range),
+            Kind::Relay(relay) => relay.completeness(range),
+        }
     }
 
     /// The names of all databases and tables in `range`.
     pub(super) async fn table_names(&self, range: Range) -> Result<BTreeSet<TableName>, Error> {
-        let archive = self.archive.clone();
-        let read = tokio::task::spawn_blocking(move || names::names_in_files(&archive, range)).await;
-        read.unwrap_or(Err(Error::ReaderPanicked { position: range.after }))
+        let kind = self.0.clone();
+        let read = move || match kind {
+            Kind::Binlogs(files) => files.table_names(range),
+            Kind::Relay(relay) => relay.table_names(range),
+        };
+        blocking(range.after, read).await
     }
 
     /// The tables that a RECOVER or FLASHBACK in `range` brings back. This reads the whole range, unless the Go version
     /// has written the files: they do not tell.
     ///
     /// # Errors
-    /// When the files cannot be read. Corrupt records are left to the reader of the range.
+    /// When the files cannot be read. Corrupt records of binlog files are left to the reader of the range.
     pub async fn recovered_tables(&self, range: Range) -> Result<Vec<TableId>, Error> {
-        if !self.has_details {
-            return Ok(Vec::new());
-        }
-        let mut records = self.archive.records(range);
-        let find = move || {
-            let mut tables = Vec::new();
-            while let Some(Part { ddls, .. }) = records.next_intact()? {
-                for change in ddls.iter().flat_map(|ddl| &ddl.changes) {
-                    if let SchemaChange::RecoverTable(recovered) = change {
-                        tables.push(recovered.table.id);
-                    }
-                }
-            }
-            Ok(tables)
+        let kind = self.0.clone();
+        let find = move || match kind {
+            Kind::Binlogs(files) => files.recovered_tables(range),
+            Kind::Relay(relay) => relay.recovered_tables(range),
         };
-        let found = tokio::task::spawn_blocking(find).await;
-        found.unwrap_or(Err(Error::ReaderPanicked { position: range.after }))
+        blocking(range.after, find).await
     }
 
     /// Starts a thread that reads and decodes the range.
     pub(super) fn open_reader(&self, range: Range, filter: TableFilter) -> RangeReader {
-        let mut reader =
-            FileReader::new(self.archive.clone(), range, &self.decoding, filter, self.allow_corrupt);
-        let (sender, receiver) = mpsc::channel(MAX_QUEUED_BATCHES);
-        tokio::task::spawn_blocking(move || {
-            send_messages(&sender, || reader.next_message());
-            let duplicates = reader.records.duplicates();
-            if duplicates > 0 {
-                tracing::info!(records = duplicates, "skipped records that a restarted drainer wrote twice");
+        let (kind, (sender, receiver)) = (self.0.clone(), mpsc::channel(MAX_QUEUED_BATCHES));
+        spawn_blocking(move || match kind {
+            Kind::Binlogs(files) => {
+                let mut reader = files.reader(range, filter);
+                send_messages(&sender, || reader.next_message());
+                let duplicates = reader.records.duplicates();
+                if duplicates > 0 {
+                    tracing::info!(
+                        records = duplicates,
+                        "skipped records that a restarted drainer wrote twice"
+                    );
+                }
+            }
+            Kind::Relay(relay) => {
+                let mut reader = relay.reader(range, filter);
+                send_messages(&sender, || reader.next_message());
             }
         });
         RangeReader::of_files(receiver, range.after)
     }
+}
+
+/// Runs `work`, which reads the files above `position`, on a thread that may block.
+async fn blocking<T: Send + 'static>(
+    position: CommitTs,
+    work: impl FnOnce() -> Result<T, Error> + Send + 'static,
+) -> Result<T, Error> {
+    spawn_blocking(work).await.unwrap_or(Err(Error::ReaderPanicked { position }))
 }

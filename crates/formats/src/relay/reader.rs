@@ -1,34 +1,47 @@
 //! Reads the relay log, in order and with little memory.
 
+use std::fs::File;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::vec::IntoIter;
 
-use binlog_formats::files::FileInfo;
-use binlog_formats::files::framing::{CheckedRecord, CheckedRecords, list_files};
-use binlog_formats::messages::message::Binlog;
-use binlog_formats::messages::{Decoded, Decoder, read_message};
 use binlog_types::CommitTs;
 use jiff::tz::TimeZone;
 use prost::Message as _;
 
-use super::error::RelayError;
+use super::error::Error;
+use crate::files::FileInfo;
+use crate::files::framing::{CheckedRecord, CheckedRecords, list_files};
+use crate::messages::message::Binlog;
+use crate::messages::{Decoded, Decoder, read_message};
 
 /// [`Reader::next_events`] returns when it has read this many bytes.
 const BATCH_BYTES: usize = 1 << 20;
 
 /// A place between two records. All events up to `commit_ts` are before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Bookmark {
-    pub(super) commit_ts: CommitTs,
-    pub(super) file: u64,
-    pub(super) offset: u64,
+pub struct Bookmark {
+    /// The last commit_ts before the place.
+    pub commit_ts: CommitTs,
+    /// The number of the file.
+    pub file: u64,
+    /// The offset in the file.
+    pub offset: u64,
+}
+
+/// A file of the log.
+#[derive(Clone, Debug)]
+pub(super) struct LogFile {
+    pub(super) info: FileInfo,
+    /// `None`: the reader opens the file when it gets there.
+    pub(super) handle: Option<Arc<File>>,
 }
 
 /// Reads the messages after a bookmark. Skips those that the Go version has written again after a restart.
 #[derive(Debug)]
-pub(crate) struct Reader {
+pub struct Reader {
     dir: PathBuf,
-    files: IntoIter<FileInfo>,
+    files: IntoIter<LogFile>,
     next_file: u64,
     file: Option<(PathBuf, CheckedRecords)>,
     /// The place after the record that is being read.
@@ -39,21 +52,29 @@ pub(crate) struct Reader {
     complete: Bookmark,
     through: CommitTs,
     /// It is not known yet whether this damage has destroyed an event that is needed.
-    damage: Option<RelayError>,
+    damage: Option<Error>,
     decoder: Decoder,
 }
 
 impl Reader {
     /// Reads from `from` up to and including the commit_ts `through`, which the log must have. `CommitTs::MAX`: to its end.
-    pub(super) fn open(
+    ///
+    /// # Errors
+    /// When the directory cannot be read.
+    pub fn open(dir: &Path, from: Bookmark, through: CommitTs, zone: TimeZone) -> Result<Self, Error> {
+        let files = list_files(dir)?.into_iter().map(|info| LogFile { info, handle: None });
+        Ok(Self::of_files(dir, files.collect(), from, through, zone))
+    }
+
+    pub(super) fn of_files(
         dir: &Path,
+        mut files: Vec<LogFile>,
         from: Bookmark,
         through: CommitTs,
         zone: TimeZone,
-    ) -> Result<Self, RelayError> {
-        let mut files = list_files(dir)?;
-        files.retain(|file| file.name.index >= from.file);
-        Ok(Reader {
+    ) -> Self {
+        files.retain(|file| file.info.name.index >= from.file);
+        Reader {
             dir: dir.to_owned(),
             files: files.into_iter(),
             next_file: from.file,
@@ -64,28 +85,43 @@ impl Reader {
             through,
             damage: None,
             decoder: Decoder::new(zone),
-        })
+        }
     }
 
     /// The end of the last commit_ts that is read completely.
-    pub(super) fn complete(&self) -> Bookmark {
+    pub fn complete(&self) -> Bookmark {
         self.complete
     }
 
     /// Returns the next events. Empty: there are no more.
-    pub(crate) fn next_events(&mut self) -> Result<Vec<Decoded>, RelayError> {
+    ///
+    /// # Errors
+    /// When a file is damaged or missing.
+    pub fn next_events(&mut self) -> Result<Vec<Decoded>, Error> {
         let (mut events, mut bytes) = (Vec::new(), 0);
         while bytes < BATCH_BYTES
             && let Some(message) = self.next_message()?
         {
             bytes += message.encoded_len();
-            let decoded = self.decoder.event(message);
-            events.push(decoded.map_err(|why| self.unreadable(why))?);
+            events.push(self.decode(message)?);
         }
         Ok(events)
     }
 
-    pub(super) fn next_message(&mut self) -> Result<Option<Binlog>, RelayError> {
+    /// Returns the event of the message that [`Reader::next_message`] has just returned.
+    ///
+    /// # Errors
+    /// When the message is invalid.
+    pub fn decode(&mut self, message: Binlog) -> Result<Decoded, Error> {
+        let decoded = self.decoder.event(message);
+        decoded.map_err(|why| self.unreadable(why))
+    }
+
+    /// Returns the next message. `None`: there are no more.
+    ///
+    /// # Errors
+    /// As [`Reader::next_events`].
+    pub fn next_message(&mut self) -> Result<Option<Binlog>, Error> {
         loop {
             if let (Some(end), Some((_, records))) = (self.record, &mut self.file) {
                 match read_message(records.payload()) {
@@ -103,7 +139,7 @@ impl Reader {
                 if self.through < CommitTs::MAX && self.complete.commit_ts < self.through {
                     let (path, offset, through) =
                         (self.dir.clone(), self.complete.offset, self.complete.commit_ts);
-                    return Err(RelayError::Damaged { path, offset, through });
+                    return Err(Error::Damaged { path, offset, through });
                 }
                 return Ok(None);
             }
@@ -111,7 +147,7 @@ impl Reader {
     }
 
     /// Moves to the next record with new events, and returns the place after it.
-    fn next_record(&mut self) -> Result<Option<Bookmark>, RelayError> {
+    fn next_record(&mut self) -> Result<Option<Bookmark>, Error> {
         loop {
             let Some((path, records)) = &mut self.file else {
                 if !self.open_next_file()? {
@@ -119,7 +155,7 @@ impl Reader {
                 }
                 continue;
             };
-            match records.advance().map_err(RelayError::file("read", path))? {
+            match records.advance().map_err(Error::file("read", path))? {
                 Some(CheckedRecord::Intact { commit_ts, end }) if commit_ts <= self.complete.commit_ts => {
                     // All later events follow this record, so the damage before it does not matter.
                     self.damage = None;
@@ -133,7 +169,7 @@ impl Reader {
                 Some(CheckedRecord::Damaged { is_interrupted: true, .. }) if self.files.len() == 0 => {}
                 Some(CheckedRecord::Damaged { offset, .. }) => {
                     let (path, through) = (path.clone(), self.complete.commit_ts);
-                    self.damage.get_or_insert(RelayError::Damaged { path, offset, through });
+                    self.damage.get_or_insert(Error::Damaged { path, offset, through });
                 }
                 None => self.file = None,
             }
@@ -141,25 +177,29 @@ impl Reader {
     }
 
     /// Returns false if there is no further file.
-    fn open_next_file(&mut self) -> Result<bool, RelayError> {
-        let Some(FileInfo { path, name, .. }) = self.files.next() else { return Ok(false) };
+    fn open_next_file(&mut self) -> Result<bool, Error> {
+        let Some(LogFile { info, handle }) = self.files.next() else { return Ok(false) };
+        let FileInfo { path, name, .. } = info;
         if name.index != self.next_file {
             let (dir, index, through) = (self.dir.clone(), self.next_file, self.complete.commit_ts);
-            self.damage.get_or_insert(RelayError::MissingFile { dir, index, through });
+            self.damage.get_or_insert(Error::MissingFile { dir, index, through });
         }
         self.next_file = name.index + 1;
         // The records of one commit_ts are always in one file.
         if name.index != self.complete.file {
             (self.complete.file, self.complete.offset) = (name.index, 0);
         }
-        let records =
-            CheckedRecords::open(&path, self.complete.offset).map_err(RelayError::file("read", &path))?;
+        let records = match handle {
+            Some(handle) => CheckedRecords::of_file(handle, self.complete.offset),
+            None => CheckedRecords::open(&path, self.complete.offset),
+        };
+        let records = records.map_err(Error::file("read", &path))?;
         self.file = Some((path, records));
         Ok(true)
     }
 
-    fn unreadable(&self, why: String) -> RelayError {
+    fn unreadable(&self, why: String) -> Error {
         let path = self.file.as_ref().map_or(&self.dir, |(path, _)| path).clone();
-        RelayError::Unreadable { path, commit_ts: self.record.unwrap_or(self.complete).commit_ts, why }
+        Error::Unreadable { path, commit_ts: self.record.unwrap_or(self.complete).commit_ts, why }
     }
 }

@@ -1,0 +1,62 @@
+//! Why the files of a relay log cannot be used.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use binlog_types::CommitTs;
+
+/// An error in the files of a relay log.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// A file cannot be used.
+    #[error("cannot {action} {} of the relay log: {source}", path.display())]
+    File {
+        /// What the program tried to do.
+        action: &'static str,
+        /// The file.
+        path: PathBuf,
+        /// Why it failed.
+        source: io::Error,
+    },
+    /// The files cannot be listed or created.
+    #[error(transparent)]
+    Files(#[from] crate::files::Error),
+    /// A record is damaged, and not merely the incomplete last one.
+    #[error("the relay log is damaged in {} at offset {offset}; it is complete only through commit_ts {through}", path.display())]
+    Damaged {
+        /// The file.
+        path: PathBuf,
+        /// Where the damage begins.
+        offset: u64,
+        /// The last commit_ts before the damage.
+        through: CommitTs,
+    },
+    /// A file is missing.
+    #[error("file number {index} of the relay log is missing in {}; the log is complete only through commit_ts {through}", dir.display())]
+    MissingFile {
+        /// The directory.
+        dir: PathBuf,
+        /// The file's number.
+        index: u64,
+        /// The last commit_ts before the file.
+        through: CommitTs,
+    },
+    /// A record has the right checksum, but is no message of a relay log.
+    #[error("{} has a record at commit_ts {commit_ts} that does not belong in a relay log: {why}", path.display())]
+    Unreadable {
+        /// The file.
+        path: PathBuf,
+        /// The record's commit_ts.
+        commit_ts: CommitTs,
+        /// What is wrong with it.
+        why: String,
+    },
+}
+
+impl Error {
+    /// For `map_err`.
+    pub fn file(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
+        move |source| Error::File { action, path: path.to_owned(), source }
+    }
+}

@@ -1,0 +1,17 @@
+//! Reads the relay log of a drainer, ours or the original's. The drainer has the only writer.
+//!
+//! The files have the names and the framing of binlog files. Their payloads are [messages](crate::messages).
+//!
+//! - [`Reader`] reads the events after a [`Bookmark`].
+//! - [`Coverage`] is the file that says for which range the log is complete.
+//! - [`OpenLog`] holds all files open, so it can be read beside a drainer that deletes them.
+
+mod coverage;
+mod error;
+mod open_log;
+mod reader;
+
+pub use coverage::Coverage;
+pub use error::Error;
+pub use open_log::OpenLog;
+pub use reader::{Bookmark, Reader};

@@ -1,0 +1,110 @@
+//! Reads the binlog files of a drainer. They contain decoded events.
+
+use std::collections::BTreeSet;
+
+use binlog_catalog::{SchemaChange, TableFilter};
+use binlog_formats::files::{Archive, Part};
+use binlog_types::{CommitTs, Range, TableId, local_time};
+
+use super::file_reader::FileReader;
+use crate::error::Error;
+use crate::holding::Holding;
+use crate::missing_binlogs::{CompletenessCheck, find_gap};
+use crate::names::{self, TableName};
+use crate::settings::FileDecoding;
+
+/// A directory of binlog files.
+#[derive(Clone, Debug)]
+pub(super) struct BinlogFiles {
+    archive: Archive,
+    decoding: FileDecoding,
+    /// Whether to skip corrupt parts of the files, and report them as gaps. Otherwise they are errors.
+    allow_corrupt: bool,
+    /// The commit_ts of the last record.
+    last_commit_ts: CommitTs,
+    /// Whether our drainer has written the last record.
+    has_details: bool,
+}
+
+impl BinlogFiles {
+    /// Finds the last record. This blocks.
+    pub(super) fn open(archive: Archive, decoding: FileDecoding, allow_corrupt: bool) -> Result<Self, Error> {
+        // Start at the last file with a record. The earlier ones need not be read.
+        let after = archive.files().iter().rev().find_map(|f| f.first).unwrap_or_default();
+        let mut records = archive.records(Range { after, through: CommitTs::MAX });
+        while if allow_corrupt { records.next_intact()? } else { records.next()? }.is_some() {}
+        let (last_commit_ts, has_details) = (records.complete_through(), records.last_has_details());
+        Ok(BinlogFiles { archive, decoding, allow_corrupt, last_commit_ts, has_details })
+    }
+
+    pub(super) fn part_names(&self) -> Vec<String> {
+        vec![format!("{} binlog file(s) in {}", self.archive.files().len(), self.archive.dir().display())]
+    }
+
+    /// The commit_ts of the first record. It identifies the files, even after they were moved.
+    pub(super) fn first_commit_ts(&self) -> CommitTs {
+        self.archive.first().unwrap_or_default()
+    }
+
+    /// Tells the user where the files start and end.
+    pub(super) fn notes(&self, range: Range) -> Vec<String> {
+        let text = |position: &str, ts: CommitTs, missing: &str| {
+            format!(
+                "note: the {position} record of the files is at {ts} ({}); {missing} changes are not in them",
+                local_time(ts.ts())
+            )
+        };
+        let starts_late = self.first_commit_ts() > range.after && range.after != CommitTs::ZERO;
+        let first_note = starts_late.then(|| text("first", self.first_commit_ts(), "earlier"));
+        first_note.into_iter().chain([text("last", self.last_commit_ts, "later")]).collect()
+    }
+
+    /// What the files have.
+    pub(super) fn holding(&self) -> Holding {
+        let after = self.first_commit_ts().ts().prev().into();
+        Holding {
+            name: format!("binlog files in {}", self.archive.dir().display()),
+            range: Range { after, through: self.last_commit_ts },
+            gaps: self.archive.gaps(),
+        }
+    }
+
+    /// The commit_ts of the last record.
+    pub(super) fn last_commit_ts(&self) -> CommitTs {
+        self.last_commit_ts
+    }
+
+    /// Finds missing binlogs of `range`. The range ends with the last record of the files: nothing tells whether later binlogs exist.
+    pub(super) fn completeness(&self, range: Range) -> CompletenessCheck {
+        let holder = format!("binlog files in {}", self.archive.dir().display());
+        let gaps = self.archive.gaps();
+        let findings = gaps.iter().filter_map(|gap| find_gap(&holder, range, CommitTs::ZERO, gap));
+        (Range { after: range.after, through: range.through.min(self.last_commit_ts) }, findings.collect())
+    }
+
+    /// The names of all databases and tables in `range`. This blocks.
+    pub(super) fn table_names(&self, range: Range) -> Result<BTreeSet<TableName>, Error> {
+        names::names_in_files(&self.archive, range)
+    }
+
+    /// The tables that a RECOVER or FLASHBACK in `range` brings back. This blocks.
+    pub(super) fn recovered_tables(&self, range: Range) -> Result<Vec<TableId>, Error> {
+        let mut tables = Vec::new();
+        if !self.has_details {
+            return Ok(tables);
+        }
+        let mut records = self.archive.records(range);
+        while let Some(Part { ddls, .. }) = records.next_intact()? {
+            for change in ddls.iter().flat_map(|ddl| &ddl.changes) {
+                if let SchemaChange::RecoverTable(recovered) = change {
+                    tables.push(recovered.table.id);
+                }
+            }
+        }
+        Ok(tables)
+    }
+
+    pub(super) fn reader(&self, range: Range, filter: TableFilter) -> FileReader {
+        FileReader::new(self.archive.clone(), range, &self.decoding, filter, self.allow_corrupt)
+    }
+}
