@@ -204,6 +204,9 @@ binlog_cli::settings! {
             log_dir: String = text("DIR").name("relay-log-dir"),
             /// A new file of the relay log begins after this size.
             max_file_size: i64 = integer("BYTES").name("relay-max-file-size").default("10485760"),
+            /// Keep the files that are applied for this long, such as 24h, so that reparo can read them. Empty: delete
+            /// them at once.
+            retention: String = text("DURATION").name("relay-retention"),
         }
     }
 

@@ -100,6 +100,7 @@ async fn open_relay(
         cluster: context.cluster.id,
         compares_bytes: context.cluster.compares_bytes,
         checkpoint,
+        retention: context.settings.relay_retention,
         initial_commit_ts: context.settings.initial_commit_ts,
         now: context.cluster_now().await.map_err(Error::cluster("get a timestamp"))?.into(),
     };

@@ -55,6 +55,8 @@ pub(crate) struct Settings {
     pub(crate) checkpoint_destination: Option<MySqlDestination>,
     /// The files of the relay log. None: there is none.
     pub(crate) relay: Option<WriterOptions>,
+    /// How long the relay log keeps what is applied.
+    pub(crate) relay_retention: Duration,
     pub(crate) loopback_marks: Option<LoopbackMarks>,
     pub(crate) skip_missing_columns: bool,
     pub(crate) event_filter: EventFilterSettings,
@@ -195,6 +197,7 @@ impl Config {
             },
             checkpoint_destination: destination::parse_checkpoint(syncer, &env)?,
             relay: parse_relay(&syncer.relay),
+            relay_retention: parse_relay_retention(&syncer.relay.retention)?,
             loopback_marks: syncer.loopback_control.then_some(LoopbackMarks { channel: syncer.channel_id }),
             // If DDLs are skipped, the destination's columns may differ from the source's.
             skip_missing_columns: syncer.to.sync_mode == 2 || !syncer.sync_ddl || !event_rules.is_empty(),
@@ -302,6 +305,13 @@ fn parse_relay(relay: &Relay) -> Option<WriterOptions> {
         zone: TimeZone::system(),
         clock: SystemClock::handle(),
     })
+}
+
+fn parse_relay_retention(text: &str) -> Result<Duration, Error> {
+    if text.is_empty() {
+        return Ok(Duration::ZERO);
+    }
+    parse_retention(text).map_err(|why| Error::Config(format!("syncer.relay.retention: {why}")))
 }
 
 fn parse_recycle_bin(text: &str) -> Result<RecycleBin, Error> {

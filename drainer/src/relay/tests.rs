@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use binlog_catalog::meta::{parse_table, table_json};
 use binlog_catalog::{
@@ -12,10 +13,10 @@ use binlog_catalog::{
 use binlog_formats::files::WriterOptions;
 use binlog_formats::files::framing::list_files;
 use binlog_formats::messages::Decoded;
-use binlog_formats::relay::{Coverage, Error as LogError};
+use binlog_formats::relay::{Coverage, Error as LogError, OpenLog};
 use binlog_sink::Checkpoint;
 use binlog_testkit::fixtures;
-use binlog_types::{ClusterId, CommitTs, JobId, SchemaVersion, StartTs, SystemClock, TableId};
+use binlog_types::{ClusterId, CommitTs, JobId, Range, SchemaVersion, StartTs, SystemClock, TableId};
 use jiff::tz::TimeZone;
 use tempfile::tempdir;
 
@@ -77,6 +78,16 @@ pub(super) fn try_open(
     checkpoint: Checkpoint,
     cluster: u64,
 ) -> Result<Writer, RelayError> {
+    open_with_retention(dir, max_file_bytes, checkpoint, cluster, Duration::ZERO)
+}
+
+fn open_with_retention(
+    dir: &Path,
+    max_file_bytes: u64,
+    checkpoint: Checkpoint,
+    cluster: u64,
+    retention: Duration,
+) -> Result<Writer, RelayError> {
     let options = WriterOptions {
         dir: dir.to_owned(),
         max_file_bytes,
@@ -86,7 +97,14 @@ pub(super) fn try_open(
     let (cluster, checkpoint) = (ClusterId(cluster), Some(checkpoint));
     Writer::open(
         options,
-        Start { cluster, compares_bytes: false, checkpoint, initial_commit_ts: None, now: ts(NOW) },
+        Start {
+            cluster,
+            compares_bytes: false,
+            checkpoint,
+            initial_commit_ts: None,
+            now: ts(NOW),
+            retention,
+        },
     )
 }
 
@@ -280,8 +298,9 @@ fn relay_log(data: &[u8]) {
         if data.starts_with(b"{") {
             fs::write(dir.join(Coverage::FILE_NAME), data).unwrap();
         }
-        if let Ok((mut reader, ..)) =
-            Coverage::load(dir).and_then(|coverage| open_reader(dir, coverage, ts(5)))
+        if let Ok((mut reader, ..)) = Coverage::load(dir)
+            .map_err(RelayError::from)
+            .and_then(|coverage| open_reader(dir, coverage, ts(5)))
         {
             while reader.next_events().is_ok_and(|events| !events.is_empty()) {}
         }
@@ -298,4 +317,36 @@ fn no_relay_log_makes_the_recovery_panic() {
     );
     let files = [paths(dir.path()).remove(0), dir.path().join(Coverage::FILE_NAME)];
     drive::drive(&[("relay_log", relay_log)], &files.map(|path| fs::read(path).unwrap()));
+}
+
+#[test]
+fn applied_files_stay_for_the_retention_also_after_a_restart() {
+    let dir = tempdir().unwrap();
+    let second = |number: u64| binlog_types::Ts::compose(1000 * number, 0).raw();
+    let open = |at| {
+        open_with_retention(dir.path(), A_FILE_A_RECORD, checkpoint(at, true), 1, Duration::from_secs(60))
+    };
+    let mut log = open(5).unwrap();
+    write(&mut log, &[txn(second(10)), txn(second(20)), txn(second(60))], second(60));
+    log.prepare_checkpoint(ts(second(60)), checkpoint(second(60), true)).unwrap();
+    assert_eq!(OpenLog::open(dir.path()).unwrap().range().after, ts(5));
+    let mut log = open(second(60)).unwrap();
+    log.prepare_checkpoint(ts(second(85)), checkpoint(second(85), true)).unwrap();
+    let kept = OpenLog::open(dir.path()).unwrap();
+    assert_eq!(read_all(kept.reader(ts(0), TimeZone::UTC)), [txn(second(20)), txn(second(60))]);
+}
+
+#[test]
+fn an_open_log_keeps_its_complete_commits_while_the_drainer_goes_on() {
+    let dir = tempdir().unwrap();
+    let mut log = open(dir.path(), A_FILE_A_RECORD);
+    write(&mut log, &[txn(10), ddl(20, false), ddl(30, true), chunk(30, 0, Some(1))], 29);
+    log.prepare_checkpoint(ts(5), checkpoint(25, false)).unwrap();
+    let opened = OpenLog::open(dir.path()).unwrap();
+    assert_eq!(opened.range(), Range { after: ts(5), through: ts(25) });
+    write(&mut log, &[chunk(30, 1, None), txn(40)], 40);
+    log.prepare_checkpoint(ts(40), checkpoint(40, false)).unwrap();
+    assert_eq!(paths(dir.path()).len(), 1);
+    assert_eq!(read_all(opened.reader(ts(5), TimeZone::UTC)), [txn(10), ddl(20, false)]);
+    assert_eq!(read_all(opened.reader(ts(10), TimeZone::UTC)), [ddl(20, false)]);
 }

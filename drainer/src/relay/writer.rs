@@ -4,9 +4,12 @@ use std::collections::VecDeque;
 use std::fs::{self, OpenOptions};
 use std::mem;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use binlog_catalog::Event;
-use binlog_formats::files::framing::{MAX_PAYLOAD, RecordFile, list_files, new_path, open_file};
+use binlog_formats::files::framing::{
+    CheckedRecord, CheckedRecords, MAX_PAYLOAD, RecordFile, list_files, new_path, open_file,
+};
 use binlog_formats::files::{FileInfo, WriterOptions};
 use binlog_formats::messages::Encoder;
 use binlog_formats::messages::message::Binlog;
@@ -31,6 +34,8 @@ pub(crate) struct Start {
     pub(crate) initial_commit_ts: Option<CommitTs>,
     /// No earlier run can have applied an event above this.
     pub(crate) now: CommitTs,
+    /// How long a file stays after the checkpoint has passed it.
+    pub(crate) retention: Duration,
 }
 
 /// The events that the sink may get now.
@@ -50,6 +55,7 @@ pub(crate) struct Writer {
     file: RecordFile,
     path: PathBuf,
     closed_files: VecDeque<ClosedFile>,
+    retention: Duration,
     /// The end of the last complete commit_ts.
     complete: Bookmark,
     /// Earlier runs may have applied events up to here.
@@ -115,15 +121,14 @@ impl Writer {
             }
         };
         let (mut closed_files, mut path) = (VecDeque::new(), new_path(&options, end.file).1);
-        for file in files {
+        for (position, file) in files.iter().cloned().enumerate() {
             if file.name.index < coverage.first_file {
                 delete(&file.path)?;
             } else if file.name.index < end.file {
-                closed_files.push_back(ClosedFile {
-                    index: file.name.index,
-                    path: file.path,
-                    through: end.commit_ts,
-                });
+                let next_begins = files.get(position + 1).and_then(first_commit_ts);
+                let through =
+                    next_begins.map_or(end.commit_ts, |next| end.commit_ts.min(next.ts().prev().into()));
+                closed_files.push_back(ClosedFile { index: file.name.index, path: file.path, through });
             } else {
                 cut_off(&file.path, end.offset)?;
                 path = file.path;
@@ -136,6 +141,7 @@ impl Writer {
             coverage,
             path,
             closed_files,
+            retention: start.retention,
             complete: end,
             earlier_runs_through: end.commit_ts.max(coverage.needed_through),
             unfinished: None,
@@ -171,7 +177,7 @@ impl Writer {
         Ok(Ready::Events(events))
     }
 
-    /// Call this before saving the checkpoint `next`. Deletes the files up to `saved`, the current checkpoint. Returns
+    /// Call this before saving the checkpoint `next`. Deletes the files that are a retention older than `saved`, the current checkpoint. Returns
     /// `next`, which is not `consistent` if an earlier run may have applied more.
     pub(crate) fn prepare_checkpoint(
         &mut self,
@@ -184,7 +190,11 @@ impl Writer {
             Checkpoint { consistent: next.consistent && next.commit_ts >= self.earlier_runs_through, ..next };
         (coverage.through, coverage.is_consistent) = (next.commit_ts, next.consistent);
         let mut obsolete = Vec::new();
-        while let Some(file) = self.closed_files.pop_front_if(|file| file.through <= saved) {
+        let is_obsolete = |file: &mut ClosedFile| {
+            let age = saved.ts().physical().saturating_sub(file.through.ts().physical());
+            file.through <= saved && Duration::from_millis(age) >= self.retention
+        };
+        while let Some(file) = self.closed_files.pop_front_if(is_obsolete) {
             (coverage.first_file, coverage.after) = (file.index + 1, file.through);
             obsolete.push(file.path);
         }
@@ -273,6 +283,14 @@ fn keep_copy(dir: &Path, files: &[FileInfo], now: CommitTs) -> Result<(), RelayE
     binlog_disk::sync_dir(&copy).map_err(RelayError::file("write", &copy))?;
     tracing::warn!(dir = %copy.display(), "keeping the old relay log; delete it when the drainer has caught up");
     Ok(())
+}
+
+/// `None`: the file does not begin with an intact record.
+fn first_commit_ts(file: &FileInfo) -> Option<CommitTs> {
+    match CheckedRecords::open(&file.path, 0).ok()?.advance().ok()?? {
+        CheckedRecord::Intact { commit_ts, .. } => Some(commit_ts),
+        CheckedRecord::Damaged { .. } => None,
+    }
 }
 
 fn is_empty(file: &FileInfo) -> bool {
