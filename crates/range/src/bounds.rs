@@ -97,6 +97,12 @@ impl Bounds {
             ));
         }
         let after = match (start, after) {
+            (Some(start), Some(backup)) if start <= backup && settings.after_tso == 0 => {
+                notes.push(
+                    "the backup has the changes since the start, so the range starts after it".to_owned(),
+                );
+                backup
+            }
             (Some(_), Some(_)) => {
                 let text = "-full-backup, -after-tso and -start (or -start-tso, -start-datetime) all set the start of the range: give one of them";
                 return Err(Error::InvalidSettings(text.to_owned()));

@@ -160,6 +160,11 @@ impl CheckedRange {
         Ok(errors)
     }
 
+    /// From now on, readers get only these tables.
+    pub fn select_tables(&mut self, tables: TableFilter) {
+        self.filter = tables;
+    }
+
     /// Starts reading the range. Can be called again.
     ///
     /// # Errors

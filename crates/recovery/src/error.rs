@@ -38,11 +38,30 @@ pub enum Error {
     /// The destination is the cluster that the binlogs come from.
     #[error(
         "the destination is the cluster that the binlogs come from: a restore would replace live rows with old ones in {databases}. \
-         Restore into new databases (-rename shop:shop_restored), or undo only the mistake (`reparo undo`)"
+         Restore into new databases (-rename shop:shop_restored), or undo only the mistake (`reparo undo`). \
+         In this cluster, reparo restores only tables that were dropped after the stop, and that you have made anew from a backup"
     )]
     SourceCluster {
         /// The databases that would be overwritten.
         databases: String,
+    },
+    /// A restore into the source cluster may start before the backup, and has changes that must not run twice.
+    #[error(
+        "{tables}: the range has DDL or keyless changes for these, and the backup may have some of them already. \
+         Name the backup with -full-backup, so that the restore starts exactly after it"
+    )]
+    NeedsFullBackup {
+        /// The tables.
+        tables: String,
+    },
+    /// A restore into the source cluster has a DDL that would change a live object, too.
+    #[error(
+        "one DDL of the range changes {objects}, and only a part of that was dropped and exists anew. \
+         Stop before this DDL, or restore into another cluster"
+    )]
+    SharedDdl {
+        /// What the DDL changes.
+        objects: String,
     },
     /// The destination already has a table with a name that `-rename` would create.
     #[error(

@@ -12,10 +12,10 @@ use super::sample::{MIN_ROWS, Sample};
 use super::table::{RowState, SampledRow, SampledTable};
 use crate::row_text::key_text;
 
-const ROWS_PER_QUERY: usize = 16;
+pub(super) const ROWS_PER_QUERY: usize = 16;
 /// Rows per query for a keyless table. Each query is a full table scan, so fewer queries are faster.
 const KEYLESS_ROWS_PER_QUERY: usize = MIN_ROWS;
-const MAX_DIFFERENCES: usize = 3;
+pub(super) const MAX_DIFFERENCES: usize = 3;
 /// The time limit for comparing further rows. The first [`MIN_ROWS`] rows of each table are always compared.
 const TIME_LIMIT: Duration = Duration::from_secs(30);
 
@@ -88,12 +88,7 @@ async fn compare_keyed(
             if differences.len() < MAX_DIFFERENCES
                 && !have_known_states(session, table, std::slice::from_ref(row)).await?
             {
-                differences.push(format!(
-                    "{} matches no version of the row in the binlogs (first change at {}, {})",
-                    describe(table, row),
-                    row.first_change,
-                    local_time(row.first_change.ts())
-                ));
+                differences.push(has_no_known_state(table, row));
             }
         }
     }
@@ -102,7 +97,7 @@ async fn compare_keyed(
 
 /// Whether every row in the destination matches one of its known states. A row may be missing only if `may_be_absent`
 /// is set. The server compares the values.
-async fn have_known_states(
+pub(super) async fn have_known_states(
     session: &mut Session,
     table: &SampledTable,
     rows: &[&SampledRow],
@@ -185,6 +180,12 @@ async fn compare_keyless(
         }
     }
     Ok(())
+}
+
+pub(super) fn has_no_known_state(table: &SampledTable, row: &SampledRow) -> String {
+    let (row, first_change) = (describe(table, row), row.first_change);
+    let time = local_time(first_change.ts());
+    format!("{row} matches no version of the row in the binlogs (first change at {first_change}, {time})")
 }
 
 fn describe(table: &SampledTable, row: &SampledRow) -> String {

@@ -3,8 +3,14 @@
 //! Before the first write, reparo reads the whole range and compares a sample of its rows with the destination. Each
 //! destination row should match a state that the row had at some point in the range. That holds, for example, after a
 //! backup is loaded. Any other value means that somebody changed the row, and the restore would overwrite that change.
+//!
+//! A restore into the source cluster itself ([`in_place`]), and one from a relay log, compare all changed rows ([`all_rows`]).
 
+mod all_rows;
+mod changed_tables;
 mod compare;
+mod dropped;
+mod in_place;
 mod sample;
 mod source;
 mod table;
@@ -20,9 +26,11 @@ use binlog_types::CommitTs;
 
 use self::sample::Sample;
 use self::table::lowercase_name;
+use crate::context::Context;
 use crate::error::Error;
 use crate::restore::settings::RestoreSettings;
 
+pub(crate) use self::in_place::InPlace;
 pub(crate) use self::source::is_source;
 
 /// Checks whether a restore into a database would overwrite live data.
@@ -43,6 +51,9 @@ pub(crate) struct LiveDataCheck {
     /// Databases in the range that `-rename` does not cover. Only tracked if the destination is the source cluster.
     unrenamed_databases: BTreeSet<String>,
     sample: Sample,
+    /// A sample is not enough for the tables with a key.
+    compares_all_rows: bool,
+    until_next_ddl: bool,
 }
 
 impl LiveDataCheck {
@@ -50,14 +61,17 @@ impl LiveDataCheck {
     /// the user allows overwriting. As in the original, restores from binlog files are not checked.
     ///
     /// # Errors
-    /// [`Error::SourceCluster`] if the destination is the cluster that the binlogs come from, and `-rename` is not given.
+    /// [`Error::SourceCluster`] if the destination is the cluster that the binlogs come from, and neither `-rename`
+    /// nor `in_place` is given.
     pub(crate) async fn open(
         settings: &RestoreSettings,
         range: &CheckedRange,
+        in_place: Option<&InPlace>,
     ) -> Result<Option<Self>, Error> {
         let Some(destination) = settings.database().cloned() else { return Ok(None) };
         let new_file = matches!(&destination, Destination::Sqlite(path) if !path.exists());
-        if new_file || settings.range.source.is_files() {
+        let is_relay_log = range.feed.is_relay_log();
+        if new_file || settings.range.source.is_files() && !is_relay_log {
             return Ok(None);
         }
         let position = range.requested_range.after;
@@ -79,7 +93,8 @@ impl LiveDataCheck {
                 "cannot find out whether the destination is the cluster that the binlogs come from; make sure that it is another one"
             );
         }
-        let (is_source, existing_tables) = (is_source == Some(true), existing_tables?);
+        // In place, the selected tables are like those of any other destination.
+        let (is_source, existing_tables) = (is_source == Some(true) && in_place.is_none(), existing_tables?);
         if is_source && renames.is_empty() {
             return Err(Error::SourceCluster { databases: "its databases".to_owned() });
         }
@@ -97,6 +112,8 @@ impl LiveDataCheck {
             loaded_tables: settings.loaded_tables.clone(),
             continues_restore: settings.continue_last,
             unrenamed_databases: BTreeSet::new(),
+            compares_all_rows: in_place.is_some() || is_relay_log,
+            until_next_ddl: settings.until_next_ddl,
         }))
     }
 
@@ -148,7 +165,7 @@ impl LiveDataCheck {
     ///
     /// # Errors
     /// [`Error::SourceCluster`], [`Error::NewNameTaken`] and [`Error::LiveDestination`] if the restore would overwrite rows.
-    pub(crate) async fn finish(self) -> Result<(), Error> {
+    pub(crate) async fn finish(mut self, range: &CheckedRange, context: &Context) -> Result<(), Error> {
         if !self.unrenamed_databases.is_empty() {
             let databases: Vec<String> = self.unrenamed_databases.into_iter().collect();
             return Err(Error::SourceCluster { databases: databases.join(", ") });
@@ -170,9 +187,21 @@ impl LiveDataCheck {
         }
         let position = self.start;
         let mut session = Session::open(&self.destination).await.map_err(Error::sink(position))?;
-        let differences = compare::find_differences(&mut session, &self.sample, self.continues_restore).await;
+        let mut differences = Vec::new();
+        if self.compares_all_rows && !range.range.is_empty() {
+            self.sample.tables.retain(|_, table| table.version.key.is_none());
+            let find = all_rows::find_differences(
+                &mut session,
+                range,
+                self.existing_tables,
+                self.until_next_ddl,
+                context,
+            );
+            differences = Box::pin(find).await?;
+        }
+        let sampled = compare::find_differences(&mut session, &self.sample, self.continues_restore).await;
         session.close().await;
-        let differences = differences.map_err(Error::sink(position))?;
+        differences.extend(sampled.map_err(Error::sink(position))?);
         if differences.is_empty() {
             Ok(())
         } else {

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
+use binlog_catalog::ddl::{Statement, Subject};
 use binlog_catalog::{ChangeKind, ColumnType, Ddl, RowChange, SchemaChange, Table, TableRef};
 use binlog_changes::{TableVersion, TableVersions, VersionId};
 use binlog_types::CommitTs;
@@ -28,6 +29,8 @@ pub(super) struct Sample {
     /// Keep at most this many rows of each table.
     max_table_rows: usize,
     state_count: usize,
+    /// See [`SampledTable::has_full_row`].
+    has_full_row: bool,
     created_tables: BTreeSet<String>,
     /// Tables that the range has replaced or altered. The destination still has the earlier table, so later changes are not compared.
     ignored_tables: BTreeSet<String>,
@@ -63,11 +66,23 @@ impl Sample {
             }
         }
         self.state_count += table.state_count;
+        self.has_full_row |= table.has_full_row;
         while self.state_count > MAX_STATES && self.max_table_rows > MIN_ROWS {
             self.max_table_rows = (self.max_table_rows / 2).max(MIN_ROWS);
             self.tables.values_mut().for_each(|table| table.limit_rows(self.max_table_rows));
-            self.state_count = self.tables.values().map(|table| table.state_count).sum();
+            self.count_states();
         }
+    }
+
+    /// Whether further changes may push a row or a state out of the sample.
+    pub(super) fn is_nearly_full(&self) -> bool {
+        self.has_full_row || self.state_count >= MAX_STATES / 2
+    }
+
+    /// Call this after rows were removed from the tables.
+    pub(super) fn count_states(&mut self) {
+        self.state_count = self.tables.values().map(|table| table.state_count).sum();
+        self.has_full_row = self.tables.values().any(|table| table.has_full_row);
     }
 
     /// Adds the table to the sample, and returns its name. Returns `None` if its rows are not compared.
@@ -86,6 +101,15 @@ impl Sample {
 
     pub(super) fn add_ddl(&mut self, ddl: &Ddl) {
         self.compared_tables.clear();
+        // The original's relay log has only the text.
+        if ddl.changes.is_empty()
+            && let Subject::Tables(tables) = Statement::parse(&ddl.query).subject
+        {
+            for (database, table) in tables {
+                self.ignored_tables
+                    .insert(lowercase_name(database.as_deref().unwrap_or(&ddl.schema), &table));
+            }
+        }
         for change in &ddl.changes {
             match change {
                 SchemaChange::CreateTable(table) => {

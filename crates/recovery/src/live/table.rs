@@ -1,6 +1,6 @@
 //! The sampled rows of one table.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use binlog_catalog::{Column, Row, Value};
@@ -100,11 +100,31 @@ pub(super) struct SampledTable {
     /// The rows, by the hash of their key.
     pub(super) rows: BTreeMap<u64, SampledRow>,
     pub(super) state_count: usize,
+    /// One more change of a row may drop one of its states.
+    pub(super) has_full_row: bool,
+    /// The hashes of the rows that were compared, and have one of their states. Their changes are no longer kept.
+    pub(super) cleared: HashSet<u64>,
+    /// The rows that have none of the states that were compared so far. Some have a description.
+    pub(super) suspects: BTreeMap<u64, Option<String>>,
 }
 
 impl SampledTable {
     pub(super) fn new(version: TableVersion, created_in_range: bool) -> Self {
-        SampledTable { version, created_in_range, rows: BTreeMap::new(), state_count: 0 }
+        SampledTable {
+            version,
+            created_in_range,
+            rows: BTreeMap::new(),
+            state_count: 0,
+            has_full_row: false,
+            cleared: HashSet::new(),
+            suspects: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn take_rows(&mut self) -> BTreeMap<u64, SampledRow> {
+        self.state_count = 0;
+        self.has_full_row = false;
+        std::mem::take(&mut self.rows)
     }
 
     /// Hashes the row's key. In a keyless table, hashes all compared values.
@@ -137,6 +157,9 @@ impl SampledTable {
     ) {
         let Some(row) = before.or(after) else { return };
         let hash = self.row_hash(row);
+        if self.cleared.contains(&hash) {
+            return;
+        }
         if self.rows.len() >= max_rows
             && self.rows.last_key_value().is_some_and(|(largest, _)| hash > *largest)
         {
@@ -181,6 +204,7 @@ impl SampledTable {
             self.state_count -= 1;
         }
         sampled_row.states.push(state);
+        self.has_full_row |= sampled_row.states.len() == MAX_STATES;
         self.state_count += 1;
     }
 }

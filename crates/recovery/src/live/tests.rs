@@ -18,6 +18,15 @@ fn row(id: i64, text: &str) -> Row {
     vec![Some(Value::Int(id)), Some(Value::Text(text.to_owned().into()))]
 }
 
+fn destination(server: &SqlServer) -> Destination {
+    Destination::MySql(MySqlDestination {
+        host: "127.0.0.1".to_owned(),
+        port: server.port(),
+        user: "root".to_owned(),
+        ..MySqlDestination::default()
+    })
+}
+
 /// The differences that a restore of these changes finds.
 async fn differences(
     server: &SqlServer,
@@ -29,13 +38,7 @@ async fn differences(
     for kind in changes {
         sample.add_change(CommitTs::new(1), &RowChange { table: table.clone(), kind });
     }
-    let destination = Destination::MySql(MySqlDestination {
-        host: "127.0.0.1".to_owned(),
-        port: server.port(),
-        user: "root".to_owned(),
-        ..MySqlDestination::default()
-    });
-    let mut session = Session::open(&destination).await.unwrap();
+    let mut session = Session::open(&destination(server)).await.unwrap();
     compare::find_differences(&mut session, &sample, continues_restore).await.unwrap().join("; ")
 }
 
@@ -101,4 +104,32 @@ async fn keyless_rows_may_differ_only_in_values_that_are_not_compared() {
         let deletes = (0..16).flat_map(values).map(ChangeKind::Delete).collect();
         assert_eq!(differences(&server, &table, deletes, false).await, "");
     }
+}
+
+/// The sample of such a range has only a part of the rows, and few states of the busy one.
+#[tokio::test]
+async fn all_rows_are_compared_with_all_their_states() {
+    const ROWS: i64 = 30_000;
+    let server = binlog_testkit::Mariadb::start().unwrap();
+    let create = "CREATE DATABASE d; USE d; CREATE TABLE t(id INT PRIMARY KEY, v TEXT)";
+    let rows =
+        format!("INSERT INTO t SELECT seq, 'old' FROM seq_1_to_{ROWS}; INSERT INTO t VALUES (0, '50')");
+    server.sql(&format!("{create}; {rows}; UPDATE t SET v = 'live' WHERE id IN (77, 29999)")).unwrap();
+    let update =
+        |id, before: &str, after: &str| ChangeKind::Update { before: row(id, before), after: row(id, after) };
+    let busy = (0..100).map(|step| update(0, &step.to_string(), &(step + 1).to_string()));
+    let (table, kinds) = (table(true), (1..=ROWS).map(|id| update(id, "old", "new")).chain(busy));
+    let event = Event::Transaction(binlog_catalog::Transaction {
+        start_ts: binlog_types::StartTs::new(1),
+        commit_ts: CommitTs::new(2),
+        schema_version: SchemaVersion(1),
+        chunk: binlog_catalog::Chunk::default(),
+        changes: kinds.map(|kind| RowChange { table: table.clone(), kind }).collect(),
+    });
+    let mut session = Session::open(&destination(&server)).await.unwrap();
+    let mut check = all_rows::AllRows::new(BTreeSet::from(["d.t".to_owned()]));
+    check.add_event(&mut session, &event).await.unwrap();
+    let found = check.finish(&mut session).await.unwrap();
+    let keys: Vec<&str> = found.iter().map(|text| text.split(" matches").next().unwrap()).collect();
+    assert_eq!(keys, ["d.t (id = 29999)", "d.t (id = 77)"]);
 }

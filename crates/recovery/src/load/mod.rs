@@ -97,7 +97,7 @@ pub async fn plan_with_backup(settings: &RestoreSettings, context: &Context) -> 
 /// load.
 async fn check_range(settings: &RestoreSettings) -> Result<Range, Error> {
     let mut range = Box::pin(CheckedRange::open_unchecked(&settings.range)).await?;
-    Box::pin(LiveDataCheck::open(settings, &range)).await?;
+    Box::pin(LiveDataCheck::open(settings, &range, None)).await?;
     let after = range.requested_range.after;
     range.check_and_wait(after, settings.range.allow_gaps).await?;
     Ok(range.range)

@@ -8,7 +8,7 @@ use binlog_bucket::Location;
 use binlog_database::{Destination, Session};
 use binlog_formats::backup::{Backup, BackupKind};
 use binlog_snapshot::{LoadTable, SelectedBackup};
-use binlog_types::{ByteSize, ClusterId};
+use binlog_types::ByteSize;
 
 use super::br;
 use super::decision::{Decision, TableToLoad, decide};
@@ -82,7 +82,7 @@ impl LoadPlan {
         let decision = plan.decide(settings, &mut load_table).await;
         let is_missing = matches!(decision, Ok(Decision::Load)) && plan.backup.is_none();
         let decision = if is_missing {
-            Err(how_to_load(&backup.path, position.cluster, settings, &mut load_table.session).await)
+            Err(how_to_load(&backup.path, settings, &mut load_table.session).await)
         } else {
             decision
         };
@@ -147,12 +147,7 @@ impl LoadPlan {
 }
 
 /// Returns the error for a backup that only BR can load.
-async fn how_to_load(
-    path: &Path,
-    cluster: Option<ClusterId>,
-    settings: &RestoreSettings,
-    session: &mut Session,
-) -> Error {
+async fn how_to_load(path: &Path, settings: &RestoreSettings, session: &mut Session) -> Error {
     if !session.is_tidb() {
         let why = "BR restores only into TiDB, and the destination is another server".to_owned();
         return Error::CannotLoad { why };
@@ -160,13 +155,6 @@ async fn how_to_load(
     if !settings.range.renames.is_empty() {
         let why = "BR cannot rename databases. Restore into another cluster, without -rename".to_owned();
         return Error::CannotLoad { why };
-    }
-    if let Some(cluster) = cluster
-        && crate::live::is_source(session, cluster, &settings.range.cluster.tls).await == Some(true)
-    {
-        let why = "the destination is the cluster that the backup comes from. BR cannot rename databases, and reparo writes \
-                   no binlogs over live ones. Restore into another cluster, and copy the tables back from there";
-        return Error::CannotLoad { why: why.to_owned() };
     }
     let dir = match Location::new(path) {
         Ok(file) if file.path().ends_with("backupmeta") => file.directory(),

@@ -16,7 +16,7 @@ use super::state::{RestorePreview, continue_after};
 use crate::context::Context;
 use crate::counts::RowCounts;
 use crate::error::Error;
-use crate::live::LiveDataCheck;
+use crate::live::{InPlace, LiveDataCheck};
 use crate::read_events::read_events;
 use crate::summary::Summary;
 
@@ -78,13 +78,22 @@ pub async fn plan(settings: &RestoreSettings, context: &Context) -> Result<Plan,
     let range_settings = RangeSettings { allow_gaps: true, ..settings.range_after(start)? };
     let mut checked_range = CheckedRange::open_unchecked(&range_settings).await?;
     let mut refusals: Vec<String> = settings.check_stop().err().iter().map(Error::to_string).collect();
-    let mut live_check = match Box::pin(LiveDataCheck::open(settings, &checked_range)).await {
-        Err(refusal @ Error::SourceCluster { .. }) => {
+    let in_place = match Box::pin(InPlace::select(settings, &mut checked_range, context)).await {
+        Ok(in_place) => in_place,
+        Err(refusal) => {
             refusals.push(refusal.to_string());
             None
         }
-        live_check => live_check?,
     };
+    let settings = in_place.as_ref().map_or(settings, |in_place| &in_place.settings);
+    let mut live_check =
+        match Box::pin(LiveDataCheck::open(settings, &checked_range, in_place.as_ref())).await {
+            Err(refusal @ Error::SourceCluster { .. }) => {
+                refusals.push(refusal.to_string());
+                None
+            }
+            live_check => live_check?,
+        };
     let (mut resumed_after, mut earlier_gaps) = (None, Vec::new());
     if let Some(preview) = &preview {
         match preview.resume_point(settings, &checked_range).await {
@@ -105,6 +114,7 @@ pub async fn plan(settings: &RestoreSettings, context: &Context) -> Result<Plan,
         writes_net_changes: settings.writes_net_changes(),
         ..Plan::default()
     };
+    plan.summary.notes.extend(in_place.iter().flat_map(|in_place| in_place.notes.clone()));
     plan.summary.resumed_after = resumed_after.filter(|after| *after > requested.after);
     if !checked_range.range.is_empty() {
         let mut reader = checked_range.open_reader().await?;
@@ -136,7 +146,7 @@ pub async fn plan(settings: &RestoreSettings, context: &Context) -> Result<Plan,
         plan.summary.gaps.extend_from_slice(reader.gaps());
     }
     if let Some(live_check) = live_check
-        && let Err(refusal) = Box::pin(live_check.finish()).await
+        && let Err(refusal) = Box::pin(live_check.finish(&checked_range, context)).await
     {
         plan.refusals.push(refusal.to_string());
     }

@@ -17,7 +17,7 @@ use crate::action_log::ActionLog;
 use crate::context::Context;
 use crate::counts::Counts;
 use crate::error::Error;
-use crate::live::LiveDataCheck;
+use crate::live::{InPlace, LiveDataCheck};
 use crate::progress_bar::ProgressBar;
 use crate::read_events::read_batches;
 use crate::summary::Summary;
@@ -46,13 +46,15 @@ pub async fn restore(
         tracing::warn!("nothing to restore: the range {requested} is empty");
         return Ok(Summary::new(&checked_range));
     }
+    let in_place = Box::pin(InPlace::select(settings, &mut checked_range, context)).await?;
+    let settings = in_place.as_ref().map_or(settings, |in_place| &in_place.settings);
     if state.is_none() {
         // Fail if the destination is the source cluster, before anything is written to it.
-        Box::pin(LiveDataCheck::open(settings, &checked_range)).await?;
+        Box::pin(LiveDataCheck::open(settings, &checked_range, in_place.as_ref())).await?;
         state = RestoreState::open(settings).await?;
     }
     // Check again now that the destination is locked, because another restore may have ended there meanwhile.
-    let live_check = Box::pin(LiveDataCheck::open(settings, &checked_range)).await?;
+    let live_check = Box::pin(LiveDataCheck::open(settings, &checked_range, in_place.as_ref())).await?;
     let database = match state {
         Some(state) => {
             let resume_point = state.resume_point(settings, &checked_range).await?;
@@ -67,6 +69,7 @@ pub async fn restore(
     // Do not check binlogs that are already restored. They may have been purged since.
     checked_range.check_and_wait(resumed_after.unwrap_or(requested.after), settings.range.allow_gaps).await?;
     let mut summary = Summary::new(&checked_range);
+    summary.notes.extend(in_place.iter().flat_map(|in_place| in_place.notes.clone()));
     if resumed_after.is_some() {
         summary.range.after = requested.after;
     }
@@ -161,7 +164,7 @@ async fn check_destination(
     };
     read_batches(range.range, &mut reader, "comparing with the destination", context, each).await?;
     drop(reader);
-    live_check.finish().await?;
+    Box::pin(live_check.finish(range, context)).await?;
     Ok(range_start.and_then(RangeStart::finish))
 }
 
