@@ -97,7 +97,7 @@ pub struct TableComparison {
 }
 
 impl TableComparison {
-    pub(super) fn matches(&self) -> bool {
+    pub(crate) fn matches(&self) -> bool {
         self.different_rows == 0 && !self.wrong_existence && self.expected_total == self.found_total
     }
 }

@@ -9,6 +9,7 @@ mod net_writer;
 pub(crate) mod next_ddl;
 pub(crate) mod plan;
 mod range_start;
+mod repetition;
 pub(crate) mod requirements;
 pub(crate) mod run;
 pub(crate) mod settings;

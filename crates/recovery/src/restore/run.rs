@@ -11,6 +11,7 @@ use super::destination::RestoreOutput;
 use super::foreign_keys::drop_from_copies;
 use super::next_ddl::NextDdlFinder;
 use super::range_start::RangeStart;
+use super::repetition::earlier_result;
 use super::settings::RestoreSettings;
 use super::state::{RestoreState, ResumePoint, continue_after};
 use crate::action_log::ActionLog;
@@ -55,6 +56,14 @@ pub async fn restore(
     }
     // Check again now that the destination is locked, because another restore may have ended there meanwhile.
     let live_check = Box::pin(LiveDataCheck::open(settings, &checked_range, in_place.as_ref())).await?;
+    if let Some(state) = state.as_mut().filter(|state| state.is_repeated(settings, &checked_range))
+        && let Some(mut summary) =
+            state.restore_table.keep_lock_during(Box::pin(earlier_result(settings, context))).await?
+    {
+        summary.notes.extend(in_place.iter().flat_map(|in_place| in_place.notes.clone()));
+        summary.elapsed = started.elapsed();
+        return Ok(summary);
+    }
     let database = match state {
         Some(state) => {
             let resume_point = state.resume_point(settings, &checked_range).await?;

@@ -46,6 +46,13 @@ impl RestoreState {
         Ok(Some(RestoreState { destination, restore_table, last_restore }))
     }
 
+    /// Whether the last restore was this one, and is complete, and nothing says that it shall run again.
+    pub(crate) fn is_repeated(&self, settings: &RestoreSettings, range: &CheckedRange) -> bool {
+        let is_same =
+            |last: &RestoreRow| last.stage == Stage::Finished && last.identity == identity(settings, range);
+        self.last_restore.as_ref().is_some_and(is_same) && !settings.restart && !settings.is_newly_loaded
+    }
+
     /// Decides whether the restore starts or resumes, and where.
     pub(crate) async fn resume_point(
         &self,
@@ -70,13 +77,6 @@ impl RestoreState {
             row.gaps.clone_from(&last.gaps);
         }
         if settings.restart || last.stage != Stage::Started {
-            let is_repeated = last.stage == Stage::Finished && last.identity == row.identity;
-            if is_repeated && !settings.is_newly_loaded {
-                tracing::warn!(
-                    "this restore was completed before, and runs again: rows of keyless tables are duplicated unless the tables are empty; \
-                     -continue would start where it ended"
-                );
-            }
             return Ok(start_anew(row));
         }
         if last.identity != row.identity {
