@@ -7,7 +7,7 @@ use binlog_e2e::{System, program};
 use binlog_testkit::{Comparison, DatabaseContents, Mariadb, Replayer, assert_same, fixtures};
 
 use crate::sqlite;
-use crate::support::{Reparo, dump, output_of, schemas};
+use crate::support::{Reparo, clear, dump, output_of, schemas};
 
 const TABLE: &str = "full_backup_point_recover_1.jan_test_1";
 const RENAME: &str = "-rename=full_backup_point_recover_1:restored_1,full_backup_point_recover_2:restored_2,test234:restored_3";
@@ -99,15 +99,35 @@ async fn of_two_restores_at_once_only_one_writes() {
             let running = [scope.spawn(restore), scope.spawn(restore)];
             running.map(|restore| restore.join().unwrap())
         });
-        assert_eq!(results.iter().filter(|result| result.is_ok()).count(), 1, "{results:?}");
-        let refused = results.into_iter().find_map(Result::err).unwrap();
-        // The table has no key: a second restore would double its rows. It either gives up waiting for the first one, or finds its rows.
-        let reasons = ["another reparo is ", "test234.t "];
-        assert!(reasons.iter().any(|reason| refused.contains(reason)), "{refused}");
+        // The table has no key: a second restore would double its rows. It gives up waiting for the first one, or finds its result.
+        let writes_nothing = |result: &&Result<(String, String), String>| match result {
+            Ok((out, err)) => format!("{out}{err}").contains("nothing was written"),
+            Err(refused) => refused.contains("another reparo is "),
+        };
+        assert_eq!(results.iter().filter(writes_nothing).count(), 1, "{results:?}");
+        assert!(results.iter().any(|result| result.is_ok() && !writes_nothing(&result)), "{results:?}");
     }
     let expected = fixtures::contents("seed", "before_delete").unwrap();
     assert_same(&expected, &dump(&server, &schemas("seed")), &Comparison::with_mariadb());
     assert_same(&expected, &sqlite::contents(&file).await, &sqlite::comparison());
+}
+
+/// A user repeats a restore that was killed after its last commit, before it could say so.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_repeated_restore_writes_only_if_its_result_is_gone() {
+    let system = replayed().await;
+    let server = Mariadb::start().unwrap();
+    let reparo = Reparo::into(&server);
+    let (pd, stop) = (format!("-pd-urls={}", system.cluster.url()), stop_at("before_delete"));
+    let expected = fixtures::contents("seed", "before_delete").unwrap();
+    let writes = || {
+        let (out, err) = reparo.run(None, &["-from-pump", &pd, &stop, "-overwrite-live"]).unwrap();
+        assert_same(&expected, &dump(&server, &schemas("seed")), &Comparison::with_mariadb());
+        !format!("{out}{err}").contains("nothing was written")
+    };
+    assert_eq!([writes(), writes()], [true, false]);
+    clear(&server, &schemas("seed"));
+    assert!(writes());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -136,7 +156,9 @@ async fn a_restore_into_the_source_cluster_is_refused() {
     let restored: Vec<String> = (1..4).map(|number| format!("restored_{number}")).collect();
     let expected = renamed(&fixtures::contents("seed", "before_delete").unwrap());
     assert_same(&expected, &dump(&server, &restored), &Comparison::with_mariadb());
-    let taken = run(&[RENAME]).unwrap_err();
+    let (out, err) = run(&[RENAME]).unwrap();
+    assert!(format!("{out}{err}").contains("nothing was written"), "{out}{err}");
+    let taken = run(&[RENAME, "-restart"]).unwrap_err();
     assert!(taken.contains("already has the table restored_1.jan_test_1"), "{taken}");
 }
 

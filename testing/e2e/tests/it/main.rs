@@ -39,6 +39,7 @@ mod random_restores;
 mod real_dumps;
 mod recovery;
 mod relay_log;
+mod relay_restore;
 mod released;
 mod resume;
 mod resume_sqlite;

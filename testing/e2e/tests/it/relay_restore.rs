@@ -1,0 +1,58 @@
+//! Reparo restores from a relay log, ours or the original's.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use binlog_e2e::System;
+use binlog_testkit::{Comparison, Mariadb, Replayer, assert_same, fixtures};
+
+use crate::change_feed::LIMIT;
+use crate::support::{Reparo, clear, dump, last_commit_ts, schemas};
+
+fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let paths = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    paths.map(|path| (path.clone(), fs::read(path).unwrap())).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_log_of_a_running_drainer_restores_each_point() {
+    let (mut system, relay_dir) = (System::start("seed", 1).unwrap(), tempfile::tempdir().unwrap());
+    let (replica, server) = (Mariadb::start().unwrap(), Mariadb::start().unwrap());
+    let dir = relay_dir.path().display();
+    system.syncer = format!("relay = {{ log-dir = '{dir}', max-file-size = 500, retention = '24h' }}");
+    system.start_drainer(&replica).unwrap();
+    Replayer::fixture("seed", &system.hosts()).unwrap().run_all(Some(&system.cluster)).await.unwrap();
+    system.wait_for_checkpoint(&replica, last_commit_ts("seed"), LIMIT).unwrap();
+    let (reparo, from) = (Reparo::into(&server), format!("-data-dir={dir}"));
+    let points = fixtures::points("seed").unwrap();
+    for point in ["before_delete", "before_drop"] {
+        clear(&server, &schemas("seed"));
+        let (out, err) = reparo.run(None, &[&from, &format!("-stop-tso={}", points[point].tso)]).unwrap();
+        let summary = format!("{out}{err}");
+        assert!(
+            summary.contains("restored what this drainer applied") && !summary.contains("no gaps"),
+            "{summary}"
+        );
+        let expected = fixtures::contents("seed", point).unwrap();
+        assert_same(&expected, &dump(&server, &schemas("seed")), &Comparison::with_mariadb());
+    }
+    let refused = reparo.run(None, &[&from, "-stop=2100-01-01 00:00:00"]).unwrap_err();
+    assert!(refused.contains("does not cover the range") && refused.contains("-from pd://"), "{refused}");
+}
+
+#[test]
+fn the_log_of_the_original_is_read_and_stays_as_it_is() {
+    let (server, relay_dir) = (Mariadb::start().unwrap(), tempfile::tempdir().unwrap());
+    fixtures::unpack_drainer_files("relay/seed", relay_dir.path()).unwrap();
+    let (before, from) = (files(relay_dir.path()), format!("-data-dir={}", relay_dir.path().display()));
+    let reparo = Reparo::into(&server);
+    let refused = reparo.run(None, &[&from, "-start=2026-01-01 00:00:00"]).unwrap_err();
+    assert!(refused.contains("does not cover the range"), "{refused}");
+    // This run of the workload has other timestamps than the capture. It ends with two DROP DATABASE.
+    reparo.run(None, &[&from]).unwrap();
+    let expected = fixtures::contents("seed", "end").unwrap();
+    assert_same(&expected, &dump(&server, &schemas("seed")), &Comparison::with_mariadb());
+    assert!(expected.tables.values().any(|table| !table.rows.is_empty()));
+    assert_eq!(files(relay_dir.path()), before);
+}
