@@ -1,5 +1,6 @@
 //! Runs SQL in a MariaDB, MySQL or TiDB, and reads its contents.
 
+use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 
@@ -131,6 +132,25 @@ impl SqlClient {
         let databases = self.databases()?;
         let names = databases.iter().map(String::as_str);
         self.dump(&names.filter(|name| !name.starts_with("tidb_binlog")).collect::<Vec<_>>())
+    }
+
+    /// The rows of all views, by database and name. `None`: the view cannot be read.
+    ///
+    /// # Errors
+    /// When the server fails.
+    pub fn dump_views(&self) -> anyhow::Result<BTreeMap<(String, String), Option<TableContents>>> {
+        let query = format!(
+            "SELECT HEX(table_schema), HEX(table_name) FROM information_schema.tables WHERE table_type = 'VIEW' AND {}",
+            is_users("table_schema")
+        );
+        let mut views = BTreeMap::new();
+        for line in self.sql(&query)?.lines() {
+            let (schema, view) = line.split_once('\t').context("a view without a name")?;
+            let (schema, view) = (text(schema)?, text(view)?);
+            let rows = self.dump_table(&schema, &view).ok();
+            views.insert((schema, view), rows);
+        }
+        Ok(views)
     }
 
     fn dump_table(&self, schema: &str, table: &str) -> anyhow::Result<TableContents> {

@@ -13,7 +13,7 @@ use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 
 use crate::replicate::restore;
-use crate::scenario::connect;
+use crate::sessions::connect;
 use crate::site::{PATIENCE, Site, Target};
 
 const ACCOUNTS: u32 = 100;

@@ -13,7 +13,7 @@ use crate::node::Node;
 use crate::site::{PATIENCE, Site, Target, drop_databases, reparo};
 
 /// `tests/it/guides.rs`, `tests/it/tour.rs` and `upkeep.rs` run the commands of these pages.
-const OTHER_PAGES: [&str; 4] = ["README", "capture", "tour", "first-replica"];
+const OTHER_PAGES: [&str; 5] = ["README", "capture", "tour", "first-replica", "dropped-databases"];
 const ORDERS: &str = "SELECT * FROM shop.orders ORDER BY id";
 const ALL_ORDERS: &str = "1\topen\n4711\topen\n";
 const ONLINE: &str = "pump is online";

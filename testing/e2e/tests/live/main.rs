@@ -7,14 +7,19 @@
 
 mod backups;
 mod bank;
+mod conversions;
 mod doubts;
+mod generator;
 mod guides;
 mod mysql_binlog;
 mod node;
+mod oracle;
+mod recipe;
 mod record;
 mod replay;
 mod replicate;
 mod scenario;
+mod sessions;
 mod site;
 mod under_writes;
 mod undo;
@@ -40,7 +45,8 @@ fn main() -> anyhow::Result<ExitCode> {
         return Ok(ExitCode::SUCCESS);
     }
     let (scenarios, live) = (Scenario::all()?, Live { programs, site: Arc::default() });
-    let mut trials = Vec::new();
+    let repeats = || generator::seeds_repeat_and_differ().map_err(failure);
+    let mut trials = vec![Trial::test("generator::seeds_repeat_and_differ", repeats)];
     for mode in Mode::ALL {
         for scenario in &scenarios {
             if mode.has_recording(&scenario.name) {
@@ -61,7 +67,12 @@ fn main() -> anyhow::Result<ExitCode> {
             }
         });
         let tool = |name| Needs { program: Some(name), ..Needs::default() };
+        let has_foreign_keys = Needs { version: TidbVersion(6, 6), program: None };
         trials.extend([
+            live.trial(mode, "generated_seeds", has_foreign_keys, generator::judge_seeds),
+            live.trial(mode, "conversions_of_all_pairs", Needs::default(), conversions::of_all_pairs),
+            live.trial(mode, "recipe_from_the_pumps", tool("br"), recipe::from_the_pumps),
+            live.trial(mode, "recipe_from_the_relay_log", tool("br"), recipe::from_the_relay_log),
             live.trial(mode, "a_table_is_copied_as_it_was", Needs::default(), backups::table_as_it_was),
             live.trial(
                 mode,

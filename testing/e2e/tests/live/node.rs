@@ -1,5 +1,7 @@
 //! A pump or a drainer that a test can kill and start again.
 
+use std::collections::BTreeMap;
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::ensure;
@@ -36,6 +38,16 @@ impl Node {
 
     pub(crate) fn port(&self) -> u16 {
         self.port
+    }
+
+    /// The tables that a drainer names as in doubt, as `database.table` in lower case, and its reasons.
+    pub(crate) fn tables_in_doubt(&self) -> anyhow::Result<BTreeMap<String, String>> {
+        let url = format!("http://127.0.0.1:{}/status", self.port);
+        let answer = Command::new("curl").args(["-fsS", "--max-time", "60", &url]).output()?;
+        let status: serde_json::Value = serde_json::from_slice(&answer.stdout)?;
+        let text = |value: &serde_json::Value| value.as_str().unwrap_or_default().to_owned();
+        let doubts = status["TablesInDoubt"].as_array().into_iter().flatten();
+        Ok(doubts.map(|doubt| (text(&doubt["table"]).to_lowercase(), text(&doubt["reason"]))).collect())
     }
 
     /// Starts the node with its existing data. If it runs, it is killed first.

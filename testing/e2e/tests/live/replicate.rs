@@ -2,13 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 use binlog_types::Ts;
 
+use crate::oracle::Oracle;
 use crate::scenario::{BEFORE_MISTAKE, END, Scenario};
 use crate::site::{Site, Target, drop_databases, expect_contents};
 
 pub(crate) fn check(site: &mut Site, scenario: &Scenario) -> anyhow::Result<()> {
+    if scenario.needs_oracle() {
+        let verdict = Oracle::start()?.judge(site, std::slice::from_ref(scenario))?;
+        ensure!(verdict.faults.is_empty(), "{verdict}");
+        return Ok(());
+    }
     let start = site.source.now()?;
     site.start_drainers(&scenario.targets, start)?;
     let points = scenario.run(&site.source)?;

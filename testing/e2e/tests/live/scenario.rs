@@ -8,9 +8,8 @@ use anyhow::{Context as _, bail, ensure};
 use binlog_testkit::fixtures::testdata_dir;
 use binlog_testkit::{SqlClient, TidbCluster, TidbVersion};
 use binlog_types::Ts;
-use sqlx::mysql::MySqlConnectOptions;
-use sqlx::{AssertSqlSafe, Connection as _, MySqlConnection};
 
+use crate::sessions::{Answer, Sessions};
 use crate::site::Target;
 
 /// The points before and after the statements that the undo takes back.
@@ -19,10 +18,47 @@ pub(crate) const AFTER_MISTAKE: &str = "after_mistake";
 /// The point after the last statement.
 pub(crate) const END: &str = "end";
 
+/// A database and a table.
+pub(crate) type Name = (String, String);
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Step {
-    Statement { line: usize, sql: String, must_fail: bool },
+    Statement {
+        line: usize,
+        sql: String,
+        expected: Expected,
+    },
+    /// Starts a DDL, which may fail.
+    Meanwhile(String),
+    Wait,
+    Session(u32),
     Point(String),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Expected {
+    Success,
+    Failure,
+    Either,
+}
+
+/// How TiDB has answered the statements that may fail.
+#[derive(Debug, Default)]
+pub(crate) struct Outcome {
+    pub(crate) accepted: usize,
+    pub(crate) refused: usize,
+}
+
+impl Outcome {
+    pub(crate) fn add(&mut self, other: &Outcome) {
+        self.accepted += other.accepted;
+        self.refused += other.refused;
+    }
+
+    fn count(&mut self, answer: &Answer) {
+        self.accepted += usize::from(answer.is_ok());
+        self.refused += usize::from(answer.is_err());
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -37,6 +73,12 @@ pub(crate) struct Scenario {
     /// Queries that must give 1.
     checks: Vec<String>,
     steps: Vec<Step>,
+    /// The tables that a destination may name as in doubt.
+    may_doubt: Vec<Name>,
+    /// The drainers' routes, from the source's name to the destination's.
+    pub(crate) routes: Vec<(Name, Name)>,
+    /// The tables that the drainers' filter leaves out.
+    pub(crate) ignored: Vec<Name>,
 }
 
 impl Scenario {
@@ -58,7 +100,7 @@ impl Scenario {
         text.and_then(|text| Self::parse(name, &text)).with_context(|| format!("testdata/{file}"))
     }
 
-    fn parse(name: &str, text: &str) -> anyhow::Result<Self> {
+    pub(crate) fn parse(name: &str, text: &str) -> anyhow::Result<Self> {
         let mut scenario = Scenario {
             name: name.to_owned(),
             needs: TidbVersion::default(),
@@ -67,6 +109,9 @@ impl Scenario {
             undo_leaves: 0,
             checks: Vec::new(),
             steps: Vec::new(),
+            may_doubt: Vec::new(),
+            routes: Vec::new(),
+            ignored: Vec::new(),
         };
         for (index, line) in text.trim_start_matches('\u{feff}').lines().enumerate() {
             scenario.add_line(index + 1, line.trim()).with_context(|| format!("line {}", index + 1))?;
@@ -79,9 +124,9 @@ impl Scenario {
     }
 
     fn add_line(&mut self, line: usize, text: &str) -> anyhow::Result<()> {
-        let statement = |sql: &str, must_fail| Step::Statement { line, sql: sql.to_owned(), must_fail };
+        let statement = |sql: &str, expected| Step::Statement { line, sql: sql.to_owned(), expected };
         let Some(comment) = text.strip_prefix("--") else {
-            self.steps.extend((!text.is_empty()).then(|| statement(text, false)));
+            self.steps.extend((!text.is_empty()).then(|| statement(text, Expected::Success)));
             return Ok(());
         };
         let (key, value) = comment.split_once(':').unwrap_or((comment, ""));
@@ -94,7 +139,17 @@ impl Scenario {
             ("undo-flags", flags) => self.undo_flags = flags.split_whitespace().map(str::to_owned).collect(),
             ("undo-leaves", rows) => self.undo_leaves = rows.parse()?,
             ("check", sql) => self.checks.push(sql.to_owned()),
-            ("fails", sql) => self.steps.push(statement(sql, true)),
+            ("fails", sql) => self.steps.push(statement(sql, Expected::Failure)),
+            ("try", sql) => self.steps.push(statement(sql, Expected::Either)),
+            ("meanwhile", sql) => self.steps.push(Step::Meanwhile(sql.to_owned())),
+            ("wait", "") => self.steps.push(Step::Wait),
+            ("session", number) => self.steps.push(Step::Session(number.parse()?)),
+            ("may-doubt", table) => self.may_doubt.push(parse_name(table)?),
+            ("ignore", table) => self.ignored.push(parse_name(table)?),
+            ("route", tables) => {
+                let (source, target) = tables.split_once(" -> ").context("a route is SOURCE -> TARGET")?;
+                self.routes.push((parse_name(source)?, parse_name(target)?));
+            }
             ("point", name) => self.add_point(name)?,
             ("mistake", "") => self.add_point(BEFORE_MISTAKE)?,
             ("end", "") => self.add_point(AFTER_MISTAKE)?,
@@ -114,25 +169,60 @@ impl Scenario {
         Ok(())
     }
 
-    /// Runs the statements in one session. Returns the timestamps of the points.
+    /// Whether only the [oracle](crate::oracle) can judge it, because its destinations need not equal the source.
+    pub(crate) fn needs_oracle(&self) -> bool {
+        !self.may_doubt.is_empty() || !self.routes.is_empty() || !self.ignored.is_empty()
+    }
+
+    /// The names that a destination may have in doubt, as `database.table` in lower case.
+    pub(crate) fn allowed_doubts(&self) -> impl Iterator<Item = String> {
+        let routes = self.routes.iter().filter(|(source, _)| self.may_doubt.contains(source));
+        let names = self.may_doubt.iter().chain(routes.map(|(_, target)| target));
+        names.map(|(database, table)| format!("{database}.{table}").to_lowercase())
+    }
+
+    /// Whether `text` names a database that the scenario creates, or routes to.
+    pub(crate) fn has_database_of(&self, text: &str) -> bool {
+        let created = self.steps.iter().filter_map(|step| match step {
+            Step::Statement { sql, .. } => {
+                Some(sql.strip_prefix("CREATE DATABASE ")?.trim_matches(['`', ';']))
+            }
+            _ => None,
+        });
+        let routed = self.routes.iter().map(|(_, (database, _))| database.as_str());
+        created.chain(routed).any(|database| text.to_lowercase().contains(&database.to_lowercase()))
+    }
+
+    /// Runs the statements. Returns the timestamps of the points.
     pub(crate) fn run(&self, source: &TidbCluster) -> anyhow::Result<BTreeMap<String, Ts>> {
-        tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
-            let (mut session, mut points) = (connect(source.client()).await?, BTreeMap::new());
-            for step in &self.steps {
-                match step {
-                    Step::Point(name) => _ = points.insert(name.clone(), source.now()?),
-                    Step::Statement { line, sql, must_fail } => {
-                        match sqlx::raw_sql(AssertSqlSafe(sql.clone())).execute(&mut session).await {
-                            Err(sqlx::Error::Database(_)) if *must_fail => {}
-                            Err(error) => bail!("{}.sql:{line}: {sql}: {error}", self.name),
-                            Ok(_) => ensure!(!must_fail, "{}.sql:{line} does not fail", self.name),
-                        }
+        Ok(self.run_and_count(source)?.0)
+    }
+
+    #[tokio::main(flavor = "current_thread")]
+    pub(crate) async fn run_and_count(
+        &self,
+        source: &TidbCluster,
+    ) -> anyhow::Result<(BTreeMap<String, Ts>, Outcome)> {
+        let (mut sessions, mut session) = (Sessions::new(source.client()), 0);
+        let (mut points, mut outcome) = (BTreeMap::new(), Outcome::default());
+        for step in &self.steps {
+            match step {
+                Step::Point(name) => _ = points.insert(name.clone(), source.now()?),
+                Step::Session(number) => session = *number,
+                Step::Meanwhile(sql) => sessions.start(session, sql).await?,
+                Step::Wait => sessions.wait().await?.iter().for_each(|answer| outcome.count(answer)),
+                Step::Statement { line, sql, expected } => {
+                    match (sessions.run(session, sql).await?, expected) {
+                        (Err(error), Expected::Success) => bail!("{}.sql:{line}: {sql}: {error}", self.name),
+                        (Ok(()), Expected::Failure) => bail!("{}.sql:{line} does not fail", self.name),
+                        (answer, Expected::Either) => outcome.count(&answer),
+                        _ => {}
                     }
                 }
             }
-            session.close().await?;
-            Ok(points)
-        })
+        }
+        sessions.close().await?;
+        Ok((points, outcome))
     }
 
     /// Lets `reparo` write the script that takes the mistake back, and runs it with the stock client.
@@ -164,9 +254,8 @@ impl Scenario {
     }
 }
 
-/// Opens a session with the server's own settings, as the `mysql` client does.
-pub(crate) async fn connect(client: SqlClient) -> sqlx::Result<MySqlConnection> {
-    let options = MySqlConnectOptions::new().host("127.0.0.1").port(client.port()).username("root");
-    let options = options.pipes_as_concat(false).no_engine_substitution(false).timezone(None);
-    MySqlConnection::connect_with(&options).await
+fn parse_name(text: &str) -> anyhow::Result<Name> {
+    let (database, table) =
+        text.split_once('.').with_context(|| format!("{text:?} is not DATABASE.TABLE"))?;
+    Ok((database.to_owned(), table.to_owned()))
 }

@@ -181,7 +181,10 @@ impl Site {
         self.drainers.clear();
         self.pumps.iter_mut().try_for_each(Node::ensure_running)?;
         let clients = [self.source.client(), self.client(Target::Mysql), self.client(Target::Tidb)];
-        clients.iter().try_for_each(drop_databases)
+        std::thread::scope(|threads| {
+            let drops = clients.map(|client| threads.spawn(move || drop_databases(&client)));
+            drops.into_iter().try_for_each(|drop| drop.join().ok().context("a DROP DATABASE has panicked")?)
+        })
     }
 }
 

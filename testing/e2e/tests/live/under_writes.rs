@@ -11,7 +11,7 @@ use sqlx::AssertSqlSafe;
 
 use crate::node::Node;
 use crate::replicate::restore;
-use crate::scenario::connect;
+use crate::sessions::connect;
 use crate::site::{Site, Target, expect_contents, reparo};
 
 const WRITERS: usize = 3;

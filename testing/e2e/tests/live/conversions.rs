@@ -1,0 +1,90 @@
+//! Converts each column type into each other one. Each table must end equal or in doubt, and no drainer may stop.
+
+use anyhow::{Result, ensure};
+use binlog_testkit::SqlClient;
+
+use crate::generator::types::{TYPES, Type};
+use crate::oracle::{Oracle, Verdict};
+use crate::scenario::Scenario;
+use crate::sessions::Sessions;
+use crate::site::Site;
+
+/// `BINLOG_TYPES=year,json` names the types that are converted.
+pub(crate) fn of_all_pairs(site: &mut Site) -> Result<()> {
+    let chosen = std::env::var("BINLOG_TYPES").ok();
+    let is_chosen =
+        |ty: &&Type| chosen.as_ref().is_none_or(|names| names.split(',').any(|name| name == ty.name));
+    let (oracle, mut total) = (Oracle::start()?, Verdict::default());
+    for old in TYPES.iter().filter(is_chosen) {
+        let fitting = fitting_values(site.source.client(), old)?;
+        let verdict = oracle.judge(site, &[scenario(old, &fitting)?])?;
+        eprintln!("from {}: {verdict}", old.sql);
+        total.add(verdict);
+    }
+    let mut equal = total.doubted.iter().filter(|(_, differs)| !**differs).map(|(name, _)| name.as_str());
+    eprintln!("{}\nin doubt, but equal: {}", total.counts(), equal.by_ref().collect::<Vec<_>>().join(", "));
+    ensure!(total.faults.is_empty(), "{} faults", total.faults.len());
+    Ok(())
+}
+
+/// For each of [`TYPES`], the values of `old` that TiDB can store in it. One that it cannot would fail the whole ALTER.
+#[tokio::main(flavor = "current_thread")]
+async fn fitting_values(source: SqlClient, old: &Type) -> Result<Vec<Vec<&'static str>>> {
+    let columns: Vec<String> = TYPES.iter().map(|ty| format!("`{}` {} NULL", ty.name, ty.sql)).collect();
+    let rows: Vec<String> =
+        old.values.iter().enumerate().map(|(id, value)| format!("({id}, {value})")).collect();
+    source.sql(&format!(
+        "CREATE DATABASE probe; CREATE TABLE probe.old (id INT PRIMARY KEY, v {} NULL); CREATE TABLE probe.new ({});
+         INSERT INTO probe.old VALUES {}",
+        old.sql,
+        columns.join(", "),
+        rows.join(", ")
+    ))?;
+    let (mut sessions, mut fitting) = (Sessions::new(source), Vec::new());
+    ensure!(sessions.run(0, "BEGIN OPTIMISTIC").await?.is_ok());
+    for new in &TYPES {
+        let mut values = Vec::new();
+        for (id, value) in old.values.iter().enumerate() {
+            let insert =
+                format!("INSERT INTO probe.new (`{}`) SELECT v FROM probe.old WHERE id = {id}", new.name);
+            values.extend(sessions.run(0, &insert).await?.is_ok().then_some(*value));
+        }
+        fitting.push(values);
+    }
+    sessions.close().await?;
+    source.sql("DROP DATABASE probe")?;
+    Ok(fitting)
+}
+
+/// A keyless table for each new type. The column `a` keeps its NULL, and `b` becomes NOT NULL.
+///
+/// The tables `fit_…` have the values that fit. The tables `all_…` have all, and are converted without the strict mode.
+fn scenario(old: &Type, fitting: &[Vec<&str>]) -> Result<Scenario> {
+    let database = format!("from_{}", old.name);
+    let mut lines =
+        vec!["-- into: mysql".to_owned(), format!("CREATE DATABASE {database}"), format!("USE {database}")];
+    for (new, fitting) in TYPES.iter().zip(fitting).filter(|(new, _)| new.name != old.name) {
+        let mut variants = vec![("fit", fitting.as_slice(), "DEFAULT")];
+        if fitting.len() < old.values.len() {
+            variants.push(("all", old.values, "''"));
+        }
+        for (kind, values, sql_mode) in variants.into_iter().filter(|(_, values, _)| !values.is_empty()) {
+            let (table, first) = (format!("{kind}_{}", new.name), values[0]);
+            let rows: Vec<String> =
+                values.iter().enumerate().map(|(id, value)| format!("({id}, {value}, {value})")).collect();
+            lines.extend([
+                format!("-- may-doubt: {database}.{table}"),
+                format!("CREATE TABLE {table} (n INT, a {0} NULL, b {0} NULL)", old.sql),
+                "SET sql_mode = ''".to_owned(),
+                format!("INSERT INTO {table} VALUES (-1, NULL, {first}), {}", rows.join(", ")),
+                format!("SET sql_mode = {sql_mode}"),
+                format!("-- try: ALTER TABLE {table} MODIFY a {0} NULL, MODIFY b {0} NOT NULL", new.sql),
+                "SET sql_mode = ''".to_owned(),
+                // The destination must find each row by its converted values.
+                format!("UPDATE {table} SET n = n + 100"),
+                format!("DELETE FROM {table} WHERE n = 99"),
+            ]);
+        }
+    }
+    Scenario::parse(&database, &lines.join("\n"))
+}

@@ -1,0 +1,78 @@
+//! Generates scenarios from seeds, and lets the [oracle](crate::oracle) judge them. docs/design/tests.md describes it.
+
+mod script;
+mod shrink;
+mod table;
+pub(crate) mod types;
+
+use std::ops::Range;
+
+use anyhow::{Context as _, Result, bail, ensure};
+
+use self::script::scenario_text;
+use crate::oracle::{Oracle, Verdict};
+use crate::scenario::Scenario;
+use crate::site::{Mode, Site};
+
+/// These seeds share their drainers. Each has its own databases.
+const SEEDS_AT_ONCE: usize = 10;
+
+/// `BINLOG_SEEDS=100..200` names the seeds.
+fn seeds() -> Result<Range<u64>> {
+    let text = std::env::var("BINLOG_SEEDS").unwrap_or_else(|_| "0..20".to_owned());
+    let (first, end) = text.split_once("..").context("BINLOG_SEEDS must be FIRST..END")?;
+    Ok(first.parse()?..end.parse()?)
+}
+
+fn scenario(seed: u64, mode: Mode) -> Result<Scenario> {
+    Scenario::parse(&format!("seed-{seed}"), &scenario_text(seed, mode))
+}
+
+/// Runs all seeds. Then shrinks the first one that has failed.
+pub(crate) fn judge_seeds(site: &mut Site) -> Result<()> {
+    let (oracle, seeds) = (Oracle::start()?, seeds()?.collect::<Vec<_>>());
+    let (mut total, mut failed) = (Verdict::default(), Vec::new());
+    for group in seeds.chunks(SEEDS_AT_ONCE) {
+        let scenarios = group.iter().map(|seed| scenario(*seed, site.mode)).collect::<Result<Vec<_>>>()?;
+        let verdict = oracle.judge(site, &scenarios)?;
+        eprintln!("seeds {group:?}: {verdict}");
+        let has_fault = |(_, scenario): &(&u64, &Scenario)| {
+            verdict.faults.iter().any(|fault| scenario.has_database_of(fault))
+        };
+        failed.extend(group.iter().zip(&scenarios).filter(has_fault).map(|(seed, _)| *seed));
+        total.add(verdict);
+    }
+    eprintln!("{} seeds: {}", seeds.len(), total.counts());
+    if let Some(seed) = failed.first() {
+        let path = shrink::shrink(site, &oracle, *seed, &scenario_text(*seed, site.mode))?;
+        bail!("the seeds {failed:?} fail. {} has the first one, as short as it got", path.display());
+    }
+    ensure!(total.faults.is_empty(), "{total}");
+    ensure!(2 * total.outcome.refused < total.outcome.accepted, "TiDB has refused too much: {total}");
+    Ok(())
+}
+
+/// Needs no cluster.
+pub(crate) fn seeds_repeat_and_differ() -> Result<()> {
+    let texts: Vec<String> = (0..300).map(|seed| scenario_text(seed, Mode::Binlogs)).collect();
+    for (seed, text) in (0..).zip(&texts) {
+        ensure!(*text == scenario_text(seed, Mode::Binlogs), "seed {seed} gives two scenarios");
+        scenario(seed, Mode::Capture)?;
+    }
+    let kinds = [
+        "TRUNCATE PARTITION",
+        "WITHOUT VALIDATION",
+        "NO_BACKSLASH",
+        "CASCADE",
+        "CREATE VIEW",
+        "MODIFY",
+        "-- route",
+        "-- ignore",
+        "-- meanwhile",
+    ];
+    for kind in kinds {
+        let count = texts.iter().filter(|text| text.contains(kind)).count();
+        ensure!(count >= 10, "only {count} of 300 seeds have {kind}");
+    }
+    Ok(())
+}

@@ -1,0 +1,72 @@
+//! Removes statements from a failing scenario for as long as it goes on failing.
+
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+
+use crate::oracle::Oracle;
+use crate::scenario::Scenario;
+use crate::site::Site;
+
+/// Returns the file with the shortest scenario. `BINLOG_SHRINK_SECONDS` limits the search.
+pub(super) fn shrink(site: &mut Site, oracle: &Oracle, seed: u64, text: &str) -> Result<PathBuf> {
+    let seconds = std::env::var("BINLOG_SHRINK_SECONDS").map_or(Ok(600), |text| text.parse())?;
+    let deadline = Instant::now() + Duration::from_secs(seconds);
+    let mut lines: Vec<&str> = text.lines().collect();
+    let mut size = removable(&lines).len().div_ceil(2);
+    while size > 0 && Instant::now() < deadline {
+        // From the end, because the statements after the fault are the easiest to remove.
+        let mut end = removable(&lines).len();
+        while end > 0 && Instant::now() < deadline {
+            let start = end.saturating_sub(size);
+            let shorter = without(&lines, &removable(&lines)[start..end]);
+            let verdict = oracle.judge(site, &[Scenario::parse("shorter", &shorter.join("\n"))?])?;
+            if !verdict.faults.is_empty() {
+                lines = shorter;
+                eprintln!("seed {seed} still fails with {} statements", removable(&lines).len());
+            }
+            end = start;
+        }
+        size /= 2;
+    }
+    let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("seed-{seed}.sql"));
+    std::fs::write(&path, without_idle_lines(&lines).join("\n") + "\n")?;
+    Ok(path)
+}
+
+/// The positions of the statements that may be left out. Without its end, a transaction would hold up a DDL for ever.
+fn removable(lines: &[&str]) -> Vec<usize> {
+    let is_removable = |line: &str| {
+        let is_end = line.ends_with("COMMIT") || line.ends_with("ROLLBACK");
+        ["-- try:", "-- meanwhile:", "BEGIN", "SET"].iter().any(|start| line.starts_with(start)) && !is_end
+    };
+    (0..lines.len()).filter(|position| is_removable(lines[*position])).collect()
+}
+
+fn without<'a>(lines: &[&'a str], positions: &[usize]) -> Vec<&'a str> {
+    lines
+        .iter()
+        .enumerate()
+        .filter(|(position, _)| !positions.contains(position))
+        .map(|(_, line)| *line)
+        .collect()
+}
+
+/// Leaves out the ends of transactions that have not begun, and sessions without a statement.
+fn without_idle_lines<'a>(lines: &[&'a str]) -> Vec<&'a str> {
+    let (mut kept, mut open, mut session) = (Vec::<&str>::new(), Vec::new(), "");
+    for &line in lines {
+        if line.starts_with("-- session:") {
+            session = line;
+            kept.pop_if(|last| last.starts_with("-- session:"));
+        } else if line.starts_with("BEGIN") {
+            open.push(session);
+        } else if line.ends_with("COMMIT") || line.ends_with("ROLLBACK") {
+            let Some(position) = open.iter().position(|other| *other == session) else { continue };
+            open.remove(position);
+        }
+        kept.push(line);
+    }
+    kept
+}

@@ -1,0 +1,261 @@
+//! Judges the stream: after a scenario, each table and view of a destination is equal to the source's, or named as in doubt.
+//!
+//! The right answer comes from the source itself. A scenario says which tables may be in doubt; naming another one is a fault,
+//! too. This file uses no code of the product.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use anyhow::{Context as _, Result, ensure};
+use binlog_e2e::checkpoint;
+use binlog_testkit::{
+    Comparison, DatabaseContents, Mariadb, SqlClient, SqlServer, TableContents, wait_until,
+};
+use binlog_types::Ts;
+
+use crate::node::Node;
+use crate::scenario::{Name, Outcome, Scenario};
+use crate::site::{PATIENCE, Site, Target, drop_databases};
+
+/// A DDL mostly waits, so several scenarios run side by side.
+const THREADS: usize = 3;
+
+#[derive(Debug, Default)]
+pub(crate) struct Verdict {
+    pub(crate) faults: Vec<String>,
+    pub(crate) outcome: Outcome,
+    /// The tables and views that were equal, summed over the destinations.
+    equal: usize,
+    /// The tables in doubt, as `DESTINATION DATABASE.TABLE`, and whether they differ.
+    pub(crate) doubted: BTreeMap<String, bool>,
+}
+
+impl Verdict {
+    pub(crate) fn add(&mut self, other: Verdict) {
+        self.faults.extend(other.faults);
+        self.outcome.add(&other.outcome);
+        self.equal += other.equal;
+        self.doubted.extend(other.doubted);
+    }
+
+    pub(crate) fn counts(&self) -> String {
+        let differing = self.doubted.values().filter(|differs| **differs).count();
+        format!(
+            "{} statements accepted, {} refused; {} tables and views equal, {} in doubt, of which {differing} differ; {} faults",
+            self.outcome.accepted,
+            self.outcome.refused,
+            self.equal,
+            self.doubted.len(),
+            self.faults.len()
+        )
+    }
+}
+
+impl fmt::Display for Verdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.counts())?;
+        self.faults.iter().try_for_each(|fault| write!(f, "\nFAULT {fault}"))
+    }
+}
+
+/// What a server has.
+#[derive(Clone)]
+struct Contents {
+    tables: BTreeMap<Name, TableContents>,
+    /// `None`: the view cannot be read, for example because its table is gone.
+    views: BTreeMap<Name, Option<TableContents>>,
+}
+
+impl Contents {
+    fn read(client: SqlClient) -> Result<Self> {
+        Ok(Contents { tables: client.dump_all()?.tables, views: client.dump_views()? })
+    }
+
+    /// What a drainer with the filters and routes of the scenarios makes of it.
+    fn replicated(mut self, scenarios: &[Scenario]) -> Self {
+        for scenario in scenarios {
+            self.tables.retain(|name, _| !scenario.ignored.contains(name));
+            for (source, target) in &scenario.routes {
+                let moved = self.tables.remove(source);
+                self.tables.extend(moved.map(|rows| (target.clone(), rows)));
+            }
+        }
+        self
+    }
+}
+
+/// Judges a MySQL, a MariaDB, a TiDB and a restore.
+pub(crate) struct Oracle {
+    mariadb: SqlServer,
+}
+
+impl Oracle {
+    pub(crate) fn start() -> Result<Self> {
+        Ok(Oracle { mariadb: Mariadb::start()? })
+    }
+
+    /// Runs the scenarios, which have different databases. Leaves all servers empty.
+    pub(crate) fn judge(&self, site: &mut Site, scenarios: &[Scenario]) -> Result<Verdict> {
+        let start = site.source.now()?;
+        let mut servers = vec![("MySQL", site.client(Target::Mysql)), ("MariaDB", *self.mariadb)];
+        if scenarios.iter().all(|scenario| scenario.targets.contains(&Target::Tidb)) {
+            servers.push(("TiDB", site.client(Target::Tidb)));
+        }
+        let mut drainers = Vec::new();
+        for (_, client) in &servers {
+            drainers.push(Node::start("drainer", &site.source.pd_url(), &config(*client, start, scenarios))?);
+        }
+        let mut verdict = Verdict { outcome: run_all(site, scenarios)?, ..Verdict::default() };
+        let end = site.source.now()?;
+        let source = Contents::read(site.source.client())?;
+        let replicated = source.clone().replicated(scenarios);
+        for ((place, client), drainer) in servers.into_iter().zip(&mut drainers) {
+            let has_arrived = || checkpoint(&client).is_some_and(|reached| reached >= end.raw());
+            wait_until(PATIENCE, || has_arrived() || !drainer.process.is_running());
+            if has_arrived() {
+                let case = Case { place, client, doubted: drainer.tables_in_doubt()?, scenarios };
+                case.judge(&replicated, &mut verdict)?;
+            } else {
+                verdict.faults.push(format!(
+                    "{place}: the drainer has stopped: {}",
+                    last_line(&drainer.process.output())
+                ));
+            }
+        }
+        drop(drainers);
+        restore(site, start, end, scenarios, &source, &mut verdict)?;
+        drop_databases(&self.mariadb)?;
+        site.clear()?;
+        Ok(verdict)
+    }
+}
+
+fn config(destination: SqlClient, start: Ts, scenarios: &[Scenario]) -> String {
+    let name = |(database, table): &Name| format!("{{ schema = '{database}', table = '{table}' }}");
+    let routes = scenarios.iter().flat_map(|scenario| &scenario.routes);
+    let routes: Vec<String> =
+        routes.map(|(from, to)| format!("{{ source = {}, target = {} }}", name(from), name(to))).collect();
+    let ignored = scenarios.iter().flat_map(|scenario| &scenario.ignored);
+    let ignored: Vec<String> = ignored
+        .map(|(database, table)| format!("{{ db-name = '{database}', tbl-name = '{table}' }}"))
+        .collect();
+    format!(
+        "initial-commit-ts = {start}\ndetect-interval = 1\n[syncer]\nworker-count = 4\nroute = [{}]\nignore-table = [{}]\n\
+         to = {{ host = '127.0.0.1', port = {}, user = 'root' }}",
+        routes.join(", "),
+        ignored.join(", "),
+        destination.port()
+    )
+}
+
+fn run_all(site: &Site, scenarios: &[Scenario]) -> Result<Outcome> {
+    let (next, source) = (AtomicUsize::new(0), &site.source);
+    let work = || {
+        let mut total = Outcome::default();
+        while let Some(scenario) = scenarios.get(next.fetch_add(1, Ordering::Relaxed)) {
+            total.add(&scenario.run_and_count(source)?.1);
+        }
+        anyhow::Ok(total)
+    };
+    std::thread::scope(|threads| {
+        let mut total = Outcome::default();
+        for thread in [(); THREADS].map(|()| threads.spawn(work)) {
+            total.add(&thread.join().ok().context("a scenario has panicked")??);
+        }
+        Ok(total)
+    })
+}
+
+/// Restores the range into the empty MySQL, without filters and routes.
+fn restore(
+    site: &Site,
+    after: Ts,
+    through: Ts,
+    scenarios: &[Scenario],
+    source: &Contents,
+    verdict: &mut Verdict,
+) -> Result<()> {
+    let client = site.client(Target::Mysql);
+    drop_databases(&client)?;
+    let flags =
+        [format!("-after-tso={after}"), format!("-stop={through}"), format!("-into={}", client.url())];
+    let output = site.reparo_output("restore", &flags)?;
+    let text = String::from_utf8([output.stdout, output.stderr].concat())?;
+    let names = text.lines().filter_map(|line| line.strip_prefix("IN DOUBT: ")?.split_once(", since "));
+    let doubted: BTreeMap<String, String> =
+        names.map(|(name, why)| (name.to_lowercase(), why.to_owned())).collect();
+    if !text.contains("restored all changes") {
+        verdict.faults.push(format!("restore: it has stopped: {}", last_line(&text)));
+        return Ok(());
+    }
+    ensure!(output.status.success() == doubted.is_empty(), "the exit code is wrong:\n{text}");
+    Case { place: "restore", client, doubted, scenarios }.judge(source, verdict)
+}
+
+fn last_line(text: &str) -> String {
+    text.lines().rfind(|line| !line.contains("[INFO]")).unwrap_or_default().to_owned()
+}
+
+/// A destination that has got to the end.
+struct Case<'a> {
+    place: &'static str,
+    client: SqlClient,
+    /// What it names as in doubt, as `database.table` in lower case, and why.
+    doubted: BTreeMap<String, String>,
+    scenarios: &'a [Scenario],
+}
+
+impl Case<'_> {
+    fn judge(&self, expected: &Contents, verdict: &mut Verdict) -> Result<()> {
+        let (place, found) = (self.place, Contents::read(self.client)?);
+        let comparison = Comparison::by_types_in(&self.client)?;
+        let difference = |name: &Name, expected: Option<&TableContents>, found: Option<&TableContents>| {
+            let only = |rows: Option<&TableContents>| DatabaseContents {
+                tables: rows.map(|rows| (name.clone(), rows.clone())).into_iter().collect(),
+                ..DatabaseContents::default()
+            };
+            comparison.difference(&only(expected), &only(found))
+        };
+        let mut differences = BTreeMap::new();
+        for name in expected.tables.keys().chain(found.tables.keys()) {
+            differences.insert(name, difference(name, expected.tables.get(name), found.tables.get(name)));
+        }
+        for name in expected.views.keys().chain(found.views.keys()) {
+            let problem = match (expected.views.get(name), found.views.get(name)) {
+                (Some(Some(rows)), Some(Some(found))) if !self.has_doubt_beside(name) => {
+                    difference(name, Some(rows), Some(found))
+                }
+                (Some(Some(_)), Some(Some(_))) | (Some(None), Some(_)) => None,
+                (Some(Some(_)), Some(None)) => {
+                    Some(format!("{}.{}: the view cannot be read", name.0, name.1))
+                }
+                (Some(_), None) => Some(format!("{}.{}: the view is missing", name.0, name.1)),
+                (None, _) => Some(format!("{}.{}: the view is not expected", name.0, name.1)),
+            };
+            differences.insert(name, problem);
+        }
+        for ((database, table), difference) in differences {
+            let name = format!("{database}.{table}");
+            match difference {
+                _ if self.doubted.contains_key(&name.to_lowercase()) => {
+                    verdict.doubted.insert(format!("{place} {name}"), difference.is_some());
+                }
+                Some(difference) => verdict.faults.push(format!("{place}: differs in silence: {difference}")),
+                None => verdict.equal += 1,
+            }
+        }
+        let allowed: BTreeSet<String> = self.scenarios.iter().flat_map(Scenario::allowed_doubts).collect();
+        for (name, why) in self.doubted.iter().filter(|(name, _)| !allowed.contains(*name)) {
+            verdict.faults.push(format!("{place}: in doubt without a reason: {name}: {why}"));
+        }
+        Ok(())
+    }
+
+    /// Whether a table that this view may read is in doubt.
+    fn has_doubt_beside(&self, (database, view): &Name) -> bool {
+        let mut own =
+            self.scenarios.iter().filter(|scenario| scenario.has_database_of(&format!("{database}.{view}")));
+        own.any(|scenario| scenario.allowed_doubts().any(|name| self.doubted.contains_key(&name)))
+    }
+}

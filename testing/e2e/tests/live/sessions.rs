@@ -1,0 +1,95 @@
+//! The connections of a scenario. One thread uses them in turn, so a scenario's statements always begin in the same order.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result};
+use binlog_testkit::SqlClient;
+use sqlx::mysql::MySqlConnectOptions;
+use sqlx::{AssertSqlSafe, Connection as _, MySqlConnection};
+use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
+
+use crate::site::PATIENCE;
+
+/// How long the other sessions wait for a DDL to get under way.
+const DDL_START: Duration = Duration::from_secs(2);
+/// Has a row while a DDL waits for a transaction: <https://docs.pingcap.com/tidb/stable/metadata-lock/>.
+const WAITING_DDL: &str = "SELECT 1 FROM mysql.tidb_mdl_info LIMIT 1";
+
+/// `Err`: the message of the server, which has refused the statement.
+pub(crate) type Answer = Result<(), String>;
+
+type RunningDdl = JoinHandle<Result<(MySqlConnection, Answer)>>;
+
+pub(crate) struct Sessions {
+    client: SqlClient,
+    idle: BTreeMap<u32, MySqlConnection>,
+    /// The session whose DDL runs in the background.
+    busy: Option<(u32, RunningDdl)>,
+}
+
+impl Sessions {
+    pub(crate) fn new(client: SqlClient) -> Self {
+        Sessions { client, idle: BTreeMap::new(), busy: None }
+    }
+
+    async fn take(&mut self, session: u32) -> Result<MySqlConnection> {
+        match self.idle.remove(&session) {
+            Some(connection) => Ok(connection),
+            None => Ok(connect(self.client).await?),
+        }
+    }
+
+    pub(crate) async fn run(&mut self, session: u32, sql: &str) -> Result<Answer> {
+        let (connection, answer) = execute(self.take(session).await?, sql.to_owned()).await?;
+        self.idle.insert(session, connection);
+        Ok(answer)
+    }
+
+    /// Starts a DDL. Returns when it has ended, or waits for a transaction.
+    pub(crate) async fn start(&mut self, session: u32, sql: &str) -> Result<()> {
+        let task = tokio::spawn(execute(self.take(session).await?, sql.to_owned()));
+        let (started, mut observer, mut sightings) = (Instant::now(), self.take(u32::MAX).await?, 0);
+        // Each step of a DDL shows up for a moment, even if no transaction holds it up.
+        while !task.is_finished() && sightings < 2 && started.elapsed() < DDL_START {
+            sleep(Duration::from_millis(100)).await;
+            let is_waiting = !sqlx::raw_sql(WAITING_DDL).fetch_all(&mut observer).await?.is_empty();
+            sightings = if is_waiting { sightings + 1 } else { 0 };
+        }
+        self.idle.insert(u32::MAX, observer);
+        self.busy = Some((session, task));
+        Ok(())
+    }
+
+    /// Waits for the DDL in the background. `None`: there is none.
+    pub(crate) async fn wait(&mut self) -> Result<Option<Answer>> {
+        let Some((session, task)) = self.busy.take() else { return Ok(None) };
+        let (connection, answer) = task.await??;
+        self.idle.insert(session, connection);
+        Ok(Some(answer))
+    }
+
+    pub(crate) async fn close(self) -> Result<()> {
+        for connection in self.idle.into_values() {
+            connection.close().await?;
+        }
+        Ok(())
+    }
+}
+
+async fn execute(mut connection: MySqlConnection, sql: String) -> Result<(MySqlConnection, Answer)> {
+    let result = timeout(PATIENCE, sqlx::raw_sql(AssertSqlSafe(sql.clone())).execute(&mut connection)).await;
+    match result.with_context(|| format!("no answer to {sql}"))? {
+        Ok(_) => Ok((connection, Ok(()))),
+        Err(error @ sqlx::Error::Database(_)) => Ok((connection, Err(error.to_string()))),
+        Err(error) => Err(error).context(sql),
+    }
+}
+
+/// Opens a session with the server's own settings, as the `mysql` client does.
+pub(crate) async fn connect(client: SqlClient) -> sqlx::Result<MySqlConnection> {
+    let options = MySqlConnectOptions::new().host("127.0.0.1").port(client.port()).username("root");
+    let options = options.pipes_as_concat(false).no_engine_substitution(false).timezone(None);
+    MySqlConnection::connect_with(&options).await
+}
