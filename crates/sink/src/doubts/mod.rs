@@ -76,7 +76,8 @@ impl Doubts {
         Err(Error::RowNotFound { location, action, expected, found, statement })
     }
 
-    fn may_lack_rows(&self, database: &str, table: &str) -> bool {
+    /// Whether a doubt says that the table may have other rows than the source.
+    pub(crate) fn may_lack_rows(&self, database: &str, table: &str) -> bool {
         let has_doubt = lock(&self.0.list).explains_missing_rows(database, table);
         has_doubt || lock(&self.0.coming_names).contains(&format!("{database}.{table}").to_lowercase())
     }

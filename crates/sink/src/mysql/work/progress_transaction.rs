@@ -21,7 +21,7 @@ use crate::mysql::tables::sink_tables::SinkTables;
 use crate::mysql::work::bulk_delete::{BulkDelete, PlannedDelete, plan_deletes};
 use crate::mysql::work::mass_delete::MassDelete;
 use crate::mysql::work::row_statement::{
-    Limits, RowError, RowStatement, SingleRowStatement, check_length, is_duplicate,
+    Limits, RowError, RowStatement, SingleRowStatement, check_length, is_duplicate, without_unplaced_rows,
 };
 use crate::position::RowProgress;
 use crate::sql::layout::Layout;
@@ -155,7 +155,10 @@ impl TxnPart {
     async fn run(&self, connection: &mut Connection, overwrite_duplicates: bool) -> Result<(), RowError> {
         match self {
             TxnPart::Sql { sql, location, expected_rows } => {
-                let result = connection.execute_in_transaction(sql).await;
+                let mut result = connection.execute_in_transaction(sql).await;
+                if let Some(sql) = without_unplaced_rows(connection, location, sql, &result) {
+                    result = connection.execute_in_transaction(&sql).await;
+                }
                 let found = result.map_err(RowError::sql(location, sql))?;
                 connection.doubt_changed_value(location).await;
                 if let Some((action, expected)) = *expected_rows {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use binlog_catalog::sql::tokens;
 use binlog_database::error_class::server_code;
 use binlog_types::CommitTs;
 
@@ -78,6 +79,25 @@ pub(crate) fn is_duplicate(error: &sqlx::Error) -> bool {
     server_code(error) == Some(1062)
 }
 
+/// Returns the statement to run instead, if `sql` has failed because a TiDB has no partition for a row of a table in
+/// doubt. Such a row was written while its partition was dropped, so the source does not have it either.
+pub(crate) fn without_unplaced_rows<T>(
+    connection: &Connection,
+    location: &ErrorLocation,
+    sql: &str,
+    result: &sqlx::Result<T>,
+) -> Option<Arc<String>> {
+    const NO_PARTITION_FOR_VALUE: u32 = 1526;
+    let has_no_partition = server_code(result.as_ref().err()?) == Some(NO_PARTITION_FOR_VALUE);
+    if !has_no_partition || !connection.doubts.may_lack_rows(&location.schema, &location.table) {
+        return None;
+    }
+    let verb = tokens(sql).next()?;
+    let (comment, rest) = (sql.get(..verb.start)?, sql.get(verb.end()..)?);
+    let inserts = verb.is_word("insert") || verb.is_word("replace");
+    Some(Arc::new(format!("{comment}{} IGNORE{rest}", if inserts { "INSERT" } else { "UPDATE" })))
+}
+
 impl RowStatement {
     pub(crate) async fn run(self, connection: &mut Connection) -> Result<(), Error> {
         let mut sql = Arc::clone(&self.sql);
@@ -86,6 +106,9 @@ impl RowStatement {
             && let Some(overwriting) = self.overwriting_sql()
         {
             sql = overwriting;
+            result = connection.execute_rows(&sql).await;
+        }
+        if let Some(sql) = without_unplaced_rows(connection, &self.location, &sql, &result) {
             result = connection.execute_rows(&sql).await;
         }
         connection.doubt_changed_value(&self.location).await;
@@ -139,6 +162,9 @@ impl SingleRowStatement {
             let deleted = connection.execute_single_row(delete, in_transaction).await;
             displaces = deleted.map_err(RowError::sql(&self.location, delete))? > 0;
             result = connection.execute_single_row(sql, in_transaction).await;
+        }
+        if let Some(sql) = without_unplaced_rows(connection, &self.location, sql, &result) {
+            result = connection.execute_single_row(&sql, in_transaction).await;
         }
         connection.doubt_changed_value(&self.location).await;
         if self.logs_displaced_rows && displaces {
