@@ -2,13 +2,12 @@
 //!
 //! These doubts do not depend on the destination's state, so a run after a crash finds them again.
 
-use binlog_catalog::sql::tokens;
 use binlog_catalog::{Ddl, SchemaChange, TableRef, doubt_about};
 use binlog_database::DbKind;
 use binlog_database::names::mysql_table;
 use binlog_types::{Doubt, DoubtCause};
 
-use super::partition::{delete_dropped_rows, exchange_rows, exchanged_condition};
+use super::partition::{delete_dropped_rows, exchange_rows, exchanged_condition, is_unchecked};
 
 /// The doubts about the rows that a DDL adds or removes, and that a destination cannot know.
 pub(crate) fn unknown_rows(ddl: &Ddl, destination: DbKind) -> Vec<Doubt> {
@@ -54,7 +53,7 @@ impl UncheckedExchange {
         let [SchemaChange::ExchangePartition { partitioned, plain }] = ddl.changes.as_slice() else {
             return None;
         };
-        if !tokens(&ddl.query).any(|word| word.is_word("without")) {
+        if !is_unchecked(&ddl.query) {
             return None;
         }
         let condition =

@@ -336,6 +336,11 @@ pub(super) fn exchanged_condition(partitioned: &TableRef, query: &str, sqlite: b
     partitions.partition_condition(&partitioned.table, index, sqlite)
 }
 
+/// Whether an EXCHANGE PARTITION says WITHOUT VALIDATION.
+pub(super) fn is_unchecked(query: &str) -> bool {
+    tokens(query).any(|word| word.is_word("without"))
+}
+
 /// Writes statements that exchange the rows of a partition with those of the table `plain`. A statement whose outcome
 /// is unknown can be repeated, as long as the next one has not run. `None`: the rows cannot be selected in SQL.
 pub(super) fn exchange_rows(
@@ -354,10 +359,12 @@ pub(super) fn exchange_rows(
     let plain_name = TableName::of(plain).quoted(sqlite);
     if sqlite {
         let temporary = double_quote(&sqlite_table_name(&plain.schema, &temporary));
+        // Without validation, two partitions can get the same key. The table is then in doubt.
+        let insert = if is_unchecked(query) { "INSERT OR IGNORE" } else { "INSERT" };
         return Some(vec![
             format!("CREATE TABLE {temporary} AS SELECT {columns} FROM {partitioned_name} WHERE {condition}"),
             format!("DELETE FROM {partitioned_name} WHERE {condition}"),
-            format!("INSERT INTO {partitioned_name} ({columns}) SELECT {columns} FROM {plain_name}"),
+            format!("{insert} INTO {partitioned_name} ({columns}) SELECT {columns} FROM {plain_name}"),
             format!("DELETE FROM {plain_name}"),
             format!("INSERT INTO {plain_name} ({columns}) SELECT {columns} FROM {temporary}"),
             format!("DROP TABLE {temporary}"),

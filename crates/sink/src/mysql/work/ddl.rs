@@ -139,6 +139,7 @@ impl DdlRun {
         let mut retries = Retries::default();
         let mut refusals = Refusals::default();
         let mut sql = statement.sql.as_str();
+        let ignoring_duplicates = sql.replacen("; INSERT INTO ", "; INSERT IGNORE INTO ", 1);
         loop {
             let mut result = match &statement.time_zone {
                 Some(zone) => connection.set_time_zone(zone).await,
@@ -169,6 +170,14 @@ impl DdlRun {
                 if !key_columns.iter().map(lower_case).eq(added.columns.iter().map(lower_case)) {
                     return Err(with_statement(error));
                 }
+            }
+            // Partitions of the source can have the same key now. The table is in doubt, and keeps one of these rows.
+            if code == Some(DUPLICATE_ENTRY)
+                && self.unchecked_exchange.is_some()
+                && sql != ignoring_duplicates
+            {
+                sql = &ignoring_duplicates;
+                continue;
             }
             if statement.creates_view && !code_in(&ALREADY_DONE) && classify(&error) == ErrorClass::Permanent
             {
@@ -228,6 +237,9 @@ impl DdlRun {
         }
     }
 }
+
+/// Error code: a row has the unique value of another one.
+const DUPLICATE_ENTRY: u32 = 1062;
 
 /// Counts equal answers with the error 1105. TiDB uses it for passing faults, and for statements that it never accepts.
 #[derive(Debug, Default)]
