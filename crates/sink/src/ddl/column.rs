@@ -8,7 +8,7 @@ use binlog_database::names::backtick;
 use binlog_database::{DbKind, literal};
 
 use super::dialect::Dialect;
-use super::expression::with_explicit_collation;
+use super::expression::{with_explicit_collation, without_prefix_of_escaped_literals};
 use super::innodb_limits::Adjustments;
 use super::zoned_columns::plain_warning;
 use crate::warn_once::WarnOnce;
@@ -44,6 +44,10 @@ pub(super) fn column_definition(
             Cow::Owned(with_explicit_collation(text))
         } else {
             Cow::Borrowed(text)
+        };
+        let text = match dialect.kind {
+            DbKind::MariaDb => Cow::Owned(without_prefix_of_escaped_literals(&text)),
+            _ => text,
         };
         out.push_str(&format!(" GENERATED ALWAYS AS ({text}) {kind}"));
         if column.ty.is_not_null() && dialect.allows_generated_not_null() {

@@ -34,6 +34,23 @@ pub(super) fn with_explicit_collation(text: &str) -> String {
     out + text.get(copied..).unwrap_or_default()
 }
 
+/// Removes `_utf8mb4` from each literal that has a quote or a backslash. MariaDB stores such a literal without its
+/// escapes, and then refuses its own definition, or computes other values. The session has the same character set.
+pub(super) fn without_prefix_of_escaped_literals(text: &str) -> String {
+    let tokens: Vec<Token<'_>> = tokens(text).collect();
+    let (mut out, mut copied) = (String::with_capacity(text.len()), 0);
+    for pair in tokens.windows(2) {
+        let [prefix, literal] = pair else { continue };
+        let inside = text.get(literal.start + 1..literal.end().saturating_sub(1)).unwrap_or_default();
+        let is_unicode = prefix.is_word("_utf8mb4") || prefix.is_word("_utf8");
+        if is_unicode && literal.kind == TokenKind::Text && inside.contains(['\'', '\\']) {
+            out.push_str(text.get(copied..prefix.start).unwrap_or_default());
+            copied = prefix.end();
+        }
+    }
+    out + text.get(copied..).unwrap_or_default()
+}
+
 /// Whether a literal between these tokens is compared with something.
 fn is_in_comparison(before: &[Token<'_>], after: &[Token<'_>]) -> bool {
     let is_comparison_keyword =
@@ -64,6 +81,15 @@ fn is_in_comparison(before: &[Token<'_>], after: &[Token<'_>]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_literals_with_escapes_lose_their_prefix() {
+        let text = r"concat(_utf8mb4'it''s', _utf8mb4'a', _utf8mb4'\\t', _binary'\\')";
+        assert_eq!(
+            without_prefix_of_escaped_literals(text),
+            r"concat('it''s', _utf8mb4'a', '\\t', _binary'\\')"
+        );
+    }
 
     #[test]
     fn only_compared_literals_get_a_collation() {
