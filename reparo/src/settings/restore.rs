@@ -12,11 +12,13 @@ use crate::flags::{AUTO, Flags};
 
 pub(super) fn settings(request: &Request, env: Env) -> Result<RestoreSettings, Error> {
     let Request { flags, bounds, output, .. } = request;
+    let has_backup = !bounds.full_backup.as_os_str().is_empty();
     let start_flags = [
         flags.continue_last,
         // A backup that has no TSO takes it from -after-tso.
-        bounds.after_tso != 0 || !bounds.full_backup.as_os_str().is_empty(),
-        bounds.start_tso != 0 || !bounds.start_datetime.trim().is_empty(),
+        bounds.after_tso != 0 || has_backup,
+        // A start before the backup gives way to it. The bounds refuse a later one.
+        (bounds.start_tso != 0 || !bounds.start_datetime.trim().is_empty()) && !has_backup,
     ];
     if start_flags.into_iter().filter(|given| *given).count() > 1 {
         return invalid(
