@@ -135,6 +135,7 @@ impl Upkeep {
             context.tables.lock().scheduled_at = now;
         }
         repairs::compare_new_tables(&self.access);
+        repairs::compare_suspects(&self.access, self.started_at);
         let planned = repairs::plan_all(&self.access).await;
         context.tables.save().and(planned.map_err(Error::from))
     }

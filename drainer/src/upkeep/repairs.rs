@@ -146,6 +146,27 @@ pub(super) fn compare_new_tables(access: &Access) {
     }
 }
 
+/// Orders a comparison of each table in which a DELETE has found no row. Changes up to `started_at` may be repeated ones.
+pub(super) fn compare_suspects(access: &Access, started_at: CommitTs) {
+    let (context, now) = (&access.context, access.context.applied_through());
+    for (database, table) in access.doubts.take_suspects(started_at) {
+        let name = context.settings.routes.source(&Name::new(&database, &table));
+        if access.settings.repairs_per_day == 0 || access.purpose(&name).is_some() {
+            continue;
+        }
+        let mut states = context.tables.lock();
+        let state = states.entry(&name);
+        // A table that is known to differ has its doubt.
+        if state.differences.is_none()
+            && state.copy.is_none()
+            && time_between(state.tried_at, now) >= IMPORT_TIME
+        {
+            state.tried_at = now;
+            state.order_comparison(now, true);
+        }
+    }
+}
+
 /// Replaces a doubt about unknown tables with one about each table.
 async fn name_tables(access: &Access, doubt: &Doubt) -> Result<(), Failure> {
     let (context, position) = (&access.context, access.context.applied_through());

@@ -31,6 +31,8 @@ struct Shared {
     /// The names that submitted DDLs give to tables which may lack rows. The list follows a DDL only when it is durable.
     coming_names: Mutex<BTreeSet<String>>,
     expects_repairs: bool,
+    /// The tables in which a DELETE by key has found no row, and the commit_ts of the last such DELETE.
+    suspects: Mutex<BTreeMap<(String, String), CommitTs>>,
     omissions: Mutex<BTreeSet<String>>,
     /// Where the list is saved, and the list that is there. `None`: it is only in memory.
     saved: tokio::sync::Mutex<Option<(Place, List)>>,
@@ -74,6 +76,20 @@ impl Doubts {
         }
         let (location, statement) = (location.clone(), binlog_database::shorten_sql(sql));
         Err(Error::RowNotFound { location, action, expected, found, statement })
+    }
+
+    /// Notes that a DELETE by key has found no row. That is no doubt yet, because a run after a crash repeats changes.
+    pub(crate) fn suspect(&self, location: &ErrorLocation) {
+        if self.expects_repairs() {
+            lock(&self.0.suspects)
+                .insert((location.schema.to_string(), location.table.clone()), location.commit_ts);
+        }
+    }
+
+    /// Returns the tables in which a DELETE above `after` has found no row since the last call, as database and table.
+    pub fn take_suspects(&self, after: CommitTs) -> Vec<(String, String)> {
+        let suspects = std::mem::take(&mut *lock(&self.0.suspects));
+        suspects.into_iter().filter(|(_, commit_ts)| *commit_ts > after).map(|(name, _)| name).collect()
     }
 
     /// Whether a doubt says that the table may have other rows than the source.

@@ -313,7 +313,8 @@ impl MySqlSink {
             let (schema, table) = (Arc::clone(&name.schema), name.table.to_string());
             let location = ErrorLocation { schema, table, commit_ts: now };
             let claim = Claim::Tables(vec![name]);
-            jobs.push((Job::Rows(RowStatement { sql, location, on_duplicate: OnDuplicate::Error }), claim));
+            let drop = RowStatement { sql, location, on_duplicate: OnDuplicate::Error, deleted_rows: 0 };
+            jobs.push((Job::Rows(drop), claim));
             self.recycle_bin.forget(id);
         }
     }

@@ -97,6 +97,13 @@ fn main() -> anyhow::Result<ExitCode> {
             live.trial(mode, "undo_under_writes", Needs::default(), undo::under_writes),
             live.trial(mode, "undo_of_every_type", Needs::default(), undo::every_type),
             live.trial(mode, "undo_scans_no_table", Needs::default(), undo::scans_no_table),
+            live.trial(
+                mode,
+                "upkeep_after_a_delete_finds_no_row",
+                Needs::default(),
+                upkeep::a_delete_finds_no_row,
+            ),
+            live.trial(mode, "upkeep_in_the_repeated_hour", Needs::default(), upkeep::repeated_hour),
             live.trial(mode, "upkeep_by_the_guide", Needs::default(), upkeep::by_the_guide),
             live.trial(mode, "upkeep_under_faults", Needs::default(), upkeep::under_faults),
             live.trial(mode, "upkeep_under_writes", Needs::default(), upkeep::under_writes),

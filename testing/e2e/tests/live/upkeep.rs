@@ -9,8 +9,9 @@ use binlog_testkit::fixtures::testdata_dir;
 use binlog_testkit::{Mariadb, Process, Replica, SqlClient, SqlServer, TidbPart, free_port, wait_until};
 
 use crate::bank::Bank;
+use crate::replicate::restore;
 use crate::scenario::Scenario;
-use crate::site::{PATIENCE, Site, Target, drop_databases, expect_contents};
+use crate::site::{Mode, PATIENCE, Site, Target, drop_databases, expect_contents};
 
 fn replica(site: &Site, server: Option<SqlClient>) -> Result<Replica> {
     Replica::new(&program("drainer"), &site.source.pd_url(), &site.source.client().url(), server)
@@ -269,4 +270,41 @@ pub(crate) fn without_an_operator(site: &mut Site) -> Result<()> {
         replica.start(&[])?;
     }
     replicas.expect_equal(site, &Target::ALL)
+}
+
+/// An import without a trace leaves a replica as this test does: without rows that the source has.
+pub(crate) fn a_delete_finds_no_row(site: &mut Site) -> Result<()> {
+    let (source, mysql) = (site.source.client(), site.client(Target::Mysql));
+    source.sql(
+        "CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY); INSERT INTO shop.t VALUES (1), (2)",
+    )?;
+    let mut replica = replica(site, Some(mysql))?;
+    replica.start(&["-copy"])?;
+    replica.wait_for_repairs(site.source.now()?)?;
+    mysql.sql("DELETE FROM shop.t")?;
+    source.sql("DELETE FROM shop.t WHERE id = 1")?;
+    let is_repaired = || mysql.sql("SELECT id FROM shop.t").is_ok_and(|rows| rows == "2\n");
+    ensure!(wait_until(PATIENCE / 5, is_repaired), "{}", replica.log());
+    Ok(())
+}
+
+/// TiDB's binlog has a wrong old value for a TIMESTAMP in the hour that repeats in autumn. A capture has the right one.
+pub(crate) fn repeated_hour(site: &mut Site) -> Result<()> {
+    let source = site.source.client();
+    let replicas = Replicas::start(site, "")?;
+    let start = site.source.now()?;
+    source.sql(
+        "CREATE DATABASE autumn; USE autumn; CREATE TABLE beat (sent TIMESTAMP NULL, n INT);
+         INSERT INTO beat VALUES ('2026-10-25 00:30:00', 1), ('2026-10-25 01:30:00', 1), ('2026-10-25 00:45:00', 2);
+         SET time_zone = 'Europe/Berlin'; UPDATE beat SET n = 3 WHERE n = 2; DELETE FROM beat WHERE n = 1 LIMIT 1",
+    )?;
+    replicas.expect_equal(site, &Target::ALL)?;
+    drop(replicas);
+    let restored = restore(site, Target::Mysql, start, site.source.now()?);
+    if site.mode == Mode::Capture {
+        return restored;
+    }
+    let error = restored.err().context("this TiDB has the right value: correct docs/guarantees.md")?;
+    ensure!(error.to_string().contains("repeats in autumn"), "{error}");
+    Ok(())
 }

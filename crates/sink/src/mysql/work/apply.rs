@@ -48,11 +48,20 @@ struct OpenStatement<'a> {
     last_change: &'a NetChange<'a>,
     conflict_keys: Vec<u64>,
     rows: usize,
+    /// See [`RowStatement::deleted_rows`].
+    deleted_rows: u64,
 }
 
 impl<'a> OpenStatement<'a> {
     fn new(sql: String, columns: Vec<usize>, first_change: &'a NetChange<'a>) -> Self {
-        OpenStatement { sql, columns, last_change: first_change, conflict_keys: Vec::new(), rows: 0 }
+        OpenStatement {
+            sql,
+            columns,
+            last_change: first_change,
+            conflict_keys: Vec::new(),
+            rows: 0,
+            deleted_rows: 0,
+        }
     }
 
     /// Records that a row was appended to the SQL. False: the row has no conflict key.
@@ -155,6 +164,7 @@ impl StatementWriter<'_> {
                 keys.push(&mut sql, layout, delete.key_row);
                 (OpenStatement::new(sql, Vec::new(), delete), keys)
             });
+            statement.deleted_rows += u64::from(!delete.is_new && !self.gets_net_changes);
             all_have_keys &= statement.row_appended(layout, delete);
         }
         jobs.extend(self.finish_delete(layout, open)?);
@@ -236,7 +246,8 @@ impl StatementWriter<'_> {
         open.sql.push_str(end);
         let location = layout.location_at(open.last_change.commit_ts);
         check_length(&open.sql, &location, self.server.max_packet_bytes)?;
-        let statement = RowStatement { sql: Arc::new(open.sql), location, on_duplicate };
+        let statement =
+            RowStatement { sql: Arc::new(open.sql), location, on_duplicate, deleted_rows: open.deleted_rows };
         Ok(Some((Job::Rows(statement), Claim::Rows(TableName::of(&layout.table), open.conflict_keys))))
     }
 

@@ -24,6 +24,8 @@ pub(crate) struct RowStatement {
     pub(crate) sql: Arc<String>,
     pub(crate) location: ErrorLocation,
     pub(crate) on_duplicate: OnDuplicate,
+    /// How many rows a DELETE finds at least, if the destination has the source's rows.
+    pub(crate) deleted_rows: u64,
 }
 
 /// What to do if an INSERT conflicts with an existing row. That row was either written before a crash, or is an
@@ -112,6 +114,9 @@ impl RowStatement {
             result = connection.execute_rows(&sql).await;
         }
         connection.doubt_changed_value(&self.location).await;
+        if result.as_ref().is_ok_and(|found| *found < self.deleted_rows) {
+            connection.doubts.suspect(&self.location);
+        }
         result.map(drop).map_err(|source| Error::statement(&self.location, &sql, source))
     }
 
