@@ -130,6 +130,15 @@ impl Site {
 
     /// Waits for the drainers. Each destination must then equal the source, in which nobody writes any more.
     pub(crate) fn expect_replicas(&mut self) -> anyhow::Result<()> {
+        self.compare_replicas(false)
+    }
+
+    /// Like [`Site::expect_replicas`], but a table may differ if its drainer has it in doubt.
+    pub(crate) fn expect_replicas_or_doubts(&mut self) -> anyhow::Result<()> {
+        self.compare_replicas(true)
+    }
+
+    fn compare_replicas(&mut self, allows_doubts: bool) -> anyhow::Result<()> {
         let now = self.source.now()?;
         let expected = self.truth(now)?;
         for index in 0..self.drainers.len() {
@@ -140,6 +149,16 @@ impl Site {
             drainer.ensure_running().with_context(|| format!("replicating to {target:?}"))?;
             let log = drainer.process.output();
             ensure!(has_arrived(), "the drainer to {target:?} does not get to {now}:\n{log}");
+            let mut expected = expected.clone();
+            if allows_doubts {
+                let doubted = drainer.tables_in_doubt()?;
+                let found = client.dump_all()?.tables.into_iter();
+                expected.tables.extend(
+                    found.filter(|((database, table), _)| {
+                        doubted.contains_key(&format!("{database}.{table}"))
+                    }),
+                );
+            }
             expect_contents(&client, &expected)
                 .with_context(|| format!("the drainer's log:\n{log}\nthe replica in {target:?}"))?;
         }

@@ -12,7 +12,7 @@ use sqlx::AssertSqlSafe;
 use crate::node::Node;
 use crate::replicate::restore;
 use crate::sessions::connect;
-use crate::site::{Site, Target, expect_contents, reparo};
+use crate::site::{Mode, Site, Target, expect_contents, reparo};
 
 const WRITERS: usize = 3;
 
@@ -27,7 +27,7 @@ const KEYLESS: &str = "(id INT, a INT) PARTITION BY RANGE (id) \
 const SPLIT: &str = "ALTER TABLE {table} REORGANIZE PARTITION p0 INTO \
     (PARTITION low VALUES LESS THAN (20), PARTITION high VALUES LESS THAN (1000000))";
 
-const DDLS: [(&str, &str); 17] = [
+const DDLS: [(&str, &str); 14] = [
     (COLUMNS, "ALTER TABLE {table} ADD COLUMN c INT DEFAULT 0"),
     (COLUMNS, "ALTER TABLE {table} DROP COLUMN d"),
     (COLUMNS, "ALTER TABLE {table} MODIFY a VARCHAR(20)"),
@@ -42,6 +42,9 @@ const DDLS: [(&str, &str); 17] = [
     (COLUMNS, "RENAME TABLE {table} TO {table}_old; CREATE TABLE {table} LIKE {table}_old"),
     (COLUMNS, "DROP TABLE {table}; CREATE TABLE {table} (id INT PRIMARY KEY, c INT)"),
     (PARTITIONED, "ALTER TABLE {table} ADD PARTITION (PARTITION p2 VALUES LESS THAN MAXVALUE)"),
+];
+/// A binlog does not say whether a row that commits during these went with its partition.
+const PARTITION_LOSSES: [(&str, &str); 3] = [
     (PARTITIONED, "ALTER TABLE {table} DROP PARTITION p0"),
     (PARTITIONED, "ALTER TABLE {table} TRUNCATE PARTITION p0"),
     (HASHED, "ALTER TABLE {table} TRUNCATE PARTITION p1"),
@@ -66,7 +69,14 @@ const WRITES: [&str; 5] = [
 ];
 
 pub(crate) fn ddl(site: &mut Site) -> anyhow::Result<()> {
-    expect_equal_after(site, &Target::ALL, &DDLS)
+    expect_equal_after(site, &Target::ALL, &DDLS)?;
+    site.clear()?;
+    if site.mode == Mode::Capture {
+        return expect_equal_after(site, &Target::ALL, &PARTITION_LOSSES);
+    }
+    site.start_drainers(&Target::ALL, site.source.now()?)?;
+    run_under_writes(site.source.client(), &PARTITION_LOSSES)?;
+    site.expect_replicas_or_doubts()
 }
 
 /// A pump that captures one database follows its tables to their new keys, also those that came while it was down.
@@ -77,7 +87,7 @@ pub(crate) fn selected_tables(site: &mut Site) -> anyhow::Result<()> {
     let mut pump = Node::start("pump", &cluster.pd_url(), "capture = true\ndb = ['busy']")?;
     let start = cluster.now()?;
     source.sql("CREATE DATABASE other; CREATE TABLE other.t (id INT); INSERT INTO other.t VALUES (1)")?;
-    run_under_writes(source, &[&DDLS[..], &[(PARTITIONED, SPLIT)]].concat())?;
+    run_under_writes(source, &[&DDLS[..], &PARTITION_LOSSES, &[(PARTITIONED, SPLIT)]].concat())?;
     pump.process.kill9();
     source.sql(
         "USE busy; TRUNCATE t0; INSERT INTO t0 (id) VALUES (1); CREATE TABLE late (id INT PRIMARY KEY);
