@@ -48,7 +48,8 @@ pub enum Error {
     /// A restore into the source cluster may start before the backup, and has changes that must not run twice.
     #[error(
         "{tables}: the range has DDL or keyless changes for these, and the backup may have some of them already. \
-         Name the backup with -full-backup, so that the restore starts exactly after it"
+         Name the backup with -full-backup, so that the restore starts exactly after it. For a dump, \
+         run `reparo restore -full-backup DIR -loaded`"
     )]
     NeedsFullBackup {
         /// The tables.

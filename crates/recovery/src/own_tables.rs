@@ -30,6 +30,10 @@ pub(crate) const UNDO: OwnTable = OwnTable::new(
 pub(crate) const ACTIONS: OwnTable =
     OwnTable::new(SCHEMA, "actions", "id VARCHAR(64) PRIMARY KEY, action MEDIUMTEXT NOT NULL");
 
+/// The tables that a restore into the source cluster has chosen.
+pub(crate) const SELECTION: OwnTable =
+    OwnTable::new(SCHEMA, "selection", "id INT PRIMARY KEY, selection LONGTEXT NOT NULL");
+
 /// The scratch databases of a drill.
 pub(crate) const DRILL: OwnTable = OwnTable::new(SCHEMA, "drill", "name VARCHAR(64) PRIMARY KEY")
     .with_options("CHARACTER SET utf8mb4 COLLATE utf8mb4_bin");

@@ -1,13 +1,14 @@
 //! Decides which tables of a range may be restored into the source cluster itself.
 //!
 //! A table that was never dropped has the changes of the range already, and later ones. Only a table that was dropped
-//! after the stop, and was made anew from a backup, lacks them.
+//! after the stop, and was made anew from a backup, lacks them. But applications drop and create tables, too. So either
+//! BR must have made the table, or the user must name it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::ddl::{Statement, Subject};
 use binlog_catalog::sql::tokens;
-use binlog_catalog::{Ddl, Event, SchemaChange, TableRef};
+use binlog_catalog::{Ddl, Event, SchemaChange, TableFilter, TableRef};
 use binlog_types::TableId;
 
 use super::dropped::{Dropped, Name, name};
@@ -31,7 +32,7 @@ struct Changes {
 pub(super) struct ChangedTables {
     tables: BTreeMap<Name, Changes>,
     /// The tables of each DDL that has several, and cannot be divided.
-    groups: BTreeSet<Vec<Name>>,
+    groups: Vec<Vec<Name>>,
     created_databases: BTreeSet<String>,
     altered_databases: BTreeSet<String>,
     /// Databases that a DDL drops without naming their tables.
@@ -42,10 +43,27 @@ pub(super) struct ChangedTables {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Selection {
     pub(super) restored: BTreeSet<Name>,
-    /// These have the changes already.
-    pub(super) never_dropped: Vec<Name>,
-    /// These do not exist, and the range has only a part of their rows.
-    pub(super) missing: Vec<Name>,
+    pub(super) left_alone: BTreeMap<Name, Reason>,
+}
+
+/// Why a table is left alone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reason {
+    NeverDropped,
+    Missing,
+    NotFromBackup,
+}
+
+impl Reason {
+    pub(super) fn text(self) -> &'static str {
+        match self {
+            Reason::NeverDropped => "it was not dropped after the stop, or it came back by FLASHBACK",
+            Reason::Missing => "it was dropped, and does not exist anew",
+            Reason::NotFromBackup => {
+                "it exists anew, but BR has not made it. If it is from the backup, name it with -table"
+            }
+        }
+    }
 }
 
 impl ChangedTables {
@@ -86,7 +104,7 @@ impl ChangedTables {
             SchemaChange::RenameTable { before: one, after: other }
             | SchemaChange::ExchangePartition { partitioned: one, plain: other } => {
                 self.add_table(other).is_created |= matches!(change, SchemaChange::RenameTable { .. });
-                self.groups.insert([one, other].map(|table| name(&table.schema, &table.table.name)).into());
+                self.groups.push([one, other].map(|table| name(&table.schema, &table.table.name)).into());
             }
             _ => {}
         }
@@ -112,44 +130,88 @@ impl ChangedTables {
                     changes.needs_exact_start = true;
                     changes.is_created |= creates;
                 }
-                self.groups.insert(names);
+                self.groups.push(names);
             }
             Subject::Other => {}
         }
     }
 
-    /// Sorts the tables by what has happened to them since the stop.
-    pub(super) fn select(&self, dropped: &Dropped) -> Selection {
+    /// Sorts the tables by what has happened to them since the stop. `filter` is the user's.
+    pub(super) fn select(&self, dropped: &Dropped, filter: &TableFilter) -> Selection {
+        let lists = filter.lists();
+        let only = |databases, tables| TableFilter::new(databases, tables, &[], &[]).ok();
+        let named_databases = only(&lists.do_dbs, &[]).filter(|_| !lists.do_dbs.is_empty());
+        let named_tables = only(&[], &lists.do_tables).filter(|_| !lists.do_tables.is_empty());
+        let is_named = |(database, table): &Name| {
+            let whole = named_databases.iter().filter(|_| dropped.databases.contains(database));
+            whole.chain(&named_tables).any(|named| named.allows(database, table))
+        };
         let mut selection = Selection::default();
-        let mut is_anything_anew = false;
-        for (name @ (database, _), changes) in &self.tables {
-            let has_lost_database = dropped.databases.contains(database);
-            let was_dropped = has_lost_database
-                || dropped.tables.contains(name)
-                || !changes.ids.is_disjoint(&dropped.table_ids);
+        for (name, changes) in &self.tables {
             // FLASHBACK brings a table back with its id, and with all its changes.
             let is_old = |id: &TableId| changes.ids.contains(id) || dropped.table_ids.contains(id);
-            let has_database = dropped.present_databases.contains(database);
-            let gets_database = has_database || self.created_databases.contains(database);
-            match dropped.present_tables.get(name) {
-                _ if !was_dropped => selection.never_dropped.push(name.clone()),
-                Some(id) if is_old(id) => selection.never_dropped.push(name.clone()),
-                Some(_) => {
-                    is_anything_anew = true;
-                    selection.restored.insert(name.clone());
-                }
-                // The table is younger than the backup.
-                None if changes.is_created && has_lost_database && gets_database => {
-                    is_anything_anew |= has_database;
-                    selection.restored.insert(name.clone());
-                }
-                None => selection.missing.push(name.clone()),
+            let reason = match dropped.present_tables.get(name) {
+                Some(id) if is_old(id) => Some(Reason::NeverDropped),
+                Some(_) if dropped.made_by_br.contains(name) => None,
+                _ if !self.was_dropped(name, dropped) => Some(Reason::NeverDropped),
+                Some(_) if is_named(name) => None,
+                Some(_) => Some(Reason::NotFromBackup),
+                None => Some(Reason::Missing),
+            };
+            match reason {
+                Some(reason) => _ = selection.left_alone.insert(name.clone(), reason),
+                None => _ = selection.restored.insert(name.clone()),
             }
         }
-        if !is_anything_anew {
-            selection.missing.extend(std::mem::take(&mut selection.restored));
+        let has_backup = !selection.restored.is_empty()
+            || dropped.made_by_br.iter().any(|(database, _)| dropped.databases.contains(database));
+        if has_backup {
+            self.add_young_tables(&mut selection, dropped);
         }
         selection
+    }
+
+    fn was_dropped(&self, name: &Name, dropped: &Dropped) -> bool {
+        let has_dropped_id =
+            self.tables.get(name).is_some_and(|changes| !changes.ids.is_disjoint(&dropped.table_ids));
+        dropped.databases.contains(&name.0) || dropped.tables.contains(name) || has_dropped_id
+    }
+
+    /// Adds the missing tables that the backup cannot have, because the range creates them or gives them their names.
+    fn add_young_tables(&self, selection: &mut Selection, dropped: &Dropped) {
+        let is_young = |name: &Name, selection: &Selection| {
+            selection.left_alone.get(name) == Some(&Reason::Missing) && self.tables[name].is_created
+        };
+        let restore = |name: &Name, selection: &mut Selection| {
+            selection.left_alone.remove(name);
+            selection.restored.insert(name.clone());
+        };
+        for name @ (database, _) in self.tables.keys() {
+            let has_database =
+                dropped.present_databases.contains(database) || self.created_databases.contains(database);
+            if is_young(name, selection) && dropped.databases.contains(database) && has_database {
+                restore(name, selection);
+            }
+        }
+        // The groups are in the order of the range, so this follows a chain of renames.
+        for group in &self.groups {
+            if group.iter().any(|name| selection.restored.contains(name)) {
+                for name in group {
+                    if is_young(name, selection) {
+                        restore(name, selection);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Whether the cluster had a table of the range at the stop. One into which a backup was only loaded has none.
+    pub(super) fn has_lived_in(&self, dropped: &Dropped) -> bool {
+        self.tables.keys().any(|name| {
+            dropped.old_tables.contains(name)
+                || dropped.databases.contains(&name.0)
+                || dropped.tables.contains(name)
+        })
     }
 
     /// Refuses a DDL that changes both a restored table and something that must stay as it is.
@@ -223,7 +285,7 @@ mod tests {
         changed
     }
 
-    /// The database `lost` was dropped. `present` has the tables that exist now.
+    /// The database `lost` was dropped. `present` has the tables that exist now. BR has made those of `lost` with ids above 10.
     fn cluster(present: &[TableRef]) -> Dropped {
         Dropped {
             databases: ["lost".to_owned()].into(),
@@ -232,8 +294,17 @@ mod tests {
                 .iter()
                 .map(|table| (name(&table.schema, &table.table.name), table.table.id))
                 .collect(),
+            made_by_br: present
+                .iter()
+                .filter(|table| table.table.id.0 > 10 && &*table.schema == "lost")
+                .map(|table| name(&table.schema, &table.table.name))
+                .collect(),
             ..Dropped::default()
         }
+    }
+
+    fn select(changed: &ChangedTables, cluster: &Dropped) -> Selection {
+        changed.select(cluster, &TableFilter::default())
     }
 
     #[test]
@@ -246,15 +317,46 @@ mod tests {
         ];
         let changed = changed(&rows, vec![SchemaChange::CreateTable(table("lost", "young", 5))]);
         // A TRUNCATE has given the live table another id.
-        let selection = changed.select(&cluster(&[
-            table("lost", "anew", 11),
-            table("lost", "back", 2),
-            table("live", "t", 14),
-        ]));
+        let selection = select(
+            &changed,
+            &cluster(&[table("lost", "anew", 11), table("lost", "back", 2), table("live", "t", 14)]),
+        );
         assert_eq!(selection.restored, [name("lost", "anew"), name("lost", "young")].into());
-        assert_eq!(selection.never_dropped, [name("live", "t"), name("lost", "back")]);
-        assert_eq!(selection.missing, [name("lost", "gone")]);
-        assert!(changed.select(&cluster(&[table("live", "t", 4)])).restored.is_empty());
+        let left_alone = [
+            (name("live", "t"), Reason::NeverDropped),
+            (name("lost", "back"), Reason::NeverDropped),
+            (name("lost", "gone"), Reason::Missing),
+        ];
+        assert_eq!(selection.left_alone, left_alone.into());
+        assert!(select(&changed, &cluster(&[table("live", "t", 4)])).restored.is_empty());
+    }
+
+    #[test]
+    fn a_table_that_an_application_has_made_anew_needs_its_name() {
+        let changed = changed(&[table("live", "stage", 1)], Vec::new());
+        let cluster =
+            Dropped { tables: [name("live", "stage")].into(), ..cluster(&[table("live", "stage", 11)]) };
+        let restores = |databases: &[String], tables: &[Name]| {
+            let filter = TableFilter::new(databases, tables, &[], &[]).unwrap();
+            !changed.select(&cluster, &filter).restored.is_empty()
+        };
+        assert!(!restores(&[], &[]) && !restores(&["live".to_owned()], &[]));
+        assert!(restores(&[], &[name("live", "stage")]));
+    }
+
+    #[test]
+    fn a_dropped_table_follows_its_renames() {
+        let rename = |from, to| SchemaChange::RenameTable {
+            before: table("live", from, 1),
+            after: table("live", to, 1),
+        };
+        let changed = changed(&[], vec![rename("c", "b"), rename("b", "a")]);
+        let cluster = Dropped {
+            table_ids: [TableId(1)].into(),
+            made_by_br: [name("live", "c")].into(),
+            ..cluster(&[table("live", "c", 11)])
+        };
+        assert_eq!(select(&changed, &cluster).restored.len(), 3);
     }
 
     #[test]
@@ -262,7 +364,7 @@ mod tests {
         let rows = [table("lost", "keyed", 1), table("lost", "keyless", 2), table("live", "keyless", 3)];
         let changed = changed(&rows, vec![SchemaChange::CreateTable(table("lost", "young", 5))]);
         let restored =
-            changed.select(&cluster(&[table("lost", "keyed", 11), table("lost", "keyless", 12)])).restored;
+            select(&changed, &cluster(&[table("lost", "keyed", 11), table("lost", "keyless", 12)])).restored;
         let error = changed.check_repeatable(&restored).unwrap_err().to_string();
         assert!(error.starts_with("lost.keyless, lost.young:") && error.contains("-full-backup"), "{error}");
         changed.check_repeatable(&[name("lost", "keyed")].into()).unwrap();
@@ -274,7 +376,7 @@ mod tests {
             SchemaChange::RenameTable { before: table("lost", "t", 1), after: table("live", "t", 1) };
         let (changed, cluster) =
             (changed(&[], vec![rename]), cluster(&[table("lost", "t", 11), table("live", "t", 1)]));
-        let error = changed.check_ddls(&changed.select(&cluster).restored, &cluster).unwrap_err();
+        let error = changed.check_ddls(&select(&changed, &cluster).restored, &cluster).unwrap_err();
         assert!(error.to_string().contains("lost.t, live.t"), "{error}");
     }
 }

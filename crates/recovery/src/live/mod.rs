@@ -12,6 +12,7 @@ mod compare;
 mod dropped;
 mod in_place;
 mod sample;
+mod saved_selection;
 mod source;
 mod table;
 #[cfg(test)]

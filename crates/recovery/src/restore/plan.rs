@@ -78,18 +78,18 @@ pub async fn plan(settings: &RestoreSettings, context: &Context) -> Result<Plan,
     let range_settings = RangeSettings { allow_gaps: true, ..settings.range_after(start)? };
     let mut checked_range = CheckedRange::open_unchecked(&range_settings).await?;
     let mut refusals: Vec<String> = settings.check_stop().err().iter().map(Error::to_string).collect();
-    let in_place = match Box::pin(InPlace::select(settings, &mut checked_range, context)).await {
-        Ok(in_place) => in_place,
-        Err(refusal) => {
-            refusals.push(refusal.to_string());
-            None
-        }
-    };
+    let in_place = Box::pin(InPlace::select(settings, &mut checked_range, context)).await;
+    let has_refused_selection = in_place.is_err();
+    let in_place = in_place.unwrap_or_else(|refusal| {
+        refusals.push(refusal.to_string());
+        None
+    });
     let settings = in_place.as_ref().map_or(settings, |in_place| &in_place.settings);
     let mut live_check =
         match Box::pin(LiveDataCheck::open(settings, &checked_range, in_place.as_ref())).await {
             Err(refusal @ Error::SourceCluster { .. }) => {
-                refusals.push(refusal.to_string());
+                // The selection may have refused this cluster already.
+                refusals.extend((!has_refused_selection).then(|| refusal.to_string()));
                 None
             }
             live_check => live_check?,
@@ -114,7 +114,7 @@ pub async fn plan(settings: &RestoreSettings, context: &Context) -> Result<Plan,
         writes_net_changes: settings.writes_net_changes(),
         ..Plan::default()
     };
-    plan.summary.notes.extend(in_place.iter().flat_map(|in_place| in_place.notes.clone()));
+    plan.summary.notes.extend(in_place.iter().flat_map(|in_place| in_place.selection.notes.clone()));
     plan.summary.resumed_after = resumed_after.filter(|after| *after > requested.after);
     if !checked_range.range.is_empty() {
         let mut reader = checked_range.open_reader().await?;

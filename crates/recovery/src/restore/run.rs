@@ -60,7 +60,7 @@ pub async fn restore(
         && let Some(mut summary) =
             state.restore_table.keep_lock_during(Box::pin(earlier_result(settings, context))).await?
     {
-        summary.notes.extend(in_place.iter().flat_map(|in_place| in_place.notes.clone()));
+        summary.notes.extend(in_place.iter().flat_map(|in_place| in_place.selection.notes.clone()));
         summary.elapsed = started.elapsed();
         return Ok(summary);
     }
@@ -78,7 +78,7 @@ pub async fn restore(
     // Do not check binlogs that are already restored. They may have been purged since.
     checked_range.check_and_wait(resumed_after.unwrap_or(requested.after), settings.range.allow_gaps).await?;
     let mut summary = Summary::new(&checked_range);
-    summary.notes.extend(in_place.iter().flat_map(|in_place| in_place.notes.clone()));
+    summary.notes.extend(in_place.iter().flat_map(|in_place| in_place.selection.notes.clone()));
     if resumed_after.is_some() {
         summary.range.after = requested.after;
     }
@@ -96,6 +96,9 @@ pub async fn restore(
     }
     log.begin(summary.range).await;
     let mut destination = Box::pin(RestoreOutput::open(settings, database, &checked_range, context)).await?;
+    if let (Some(in_place), Some(database)) = (&in_place, settings.database()) {
+        Box::pin(in_place.selection.save(database)).await?;
+    }
     let doubts = destination.doubts();
     if let Some(range_start) = range_start {
         summary.counts = range_start.counts;

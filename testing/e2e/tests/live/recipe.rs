@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use binlog_e2e::{checkpoint, program};
 use binlog_testkit::fixtures::testdata_dir;
-use binlog_testkit::{DatabaseContents, Mariadb, Replica, SqlClient, TidbCluster, wait_until};
+use binlog_testkit::{DatabaseContents, Mariadb, Process, Replica, SqlClient, TidbCluster, wait_until};
 use binlog_types::Ts;
 
 use crate::node::Node;
@@ -18,7 +18,9 @@ const TABLES: &str = "CREATE DATABASE shop; CREATE DATABASE Billing; CREATE DATA
     CREATE TABLE Billing.Bills (id INT PRIMARY KEY, sum INT); INSERT INTO Billing.Bills VALUES (1, 10);
     CREATE TABLE shop.log (line INT); INSERT INTO shop.log VALUES (1);
     CREATE VIEW shop.Open AS SELECT o.id, b.sum FROM shop.orders o JOIN billing.bills b ON b.id = o.id;
-    CREATE TABLE kept.t (id INT PRIMARY KEY, v INT); INSERT INTO kept.t VALUES (1, 0)";
+    CREATE TABLE kept.stage (id INT PRIMARY KEY); CREATE TABLE kept.t (id INT PRIMARY KEY, v INT); INSERT INTO kept.t VALUES (1, 0)";
+/// An application makes this table anew every night.
+const NIGHTLY: &str = "DROP TABLE kept.stage; CREATE TABLE kept.stage (id INT PRIMARY KEY); INSERT INTO kept.stage SELECT v FROM kept.t";
 const DROP: &str = "UPDATE kept.t SET v = v + 100; DROP DATABASE shop; DROP DATABASE Billing";
 
 fn br(site: &Site, command: &str, dir: &Path) -> Result<()> {
@@ -142,6 +144,21 @@ pub(crate) fn from_the_relay_log(site: &mut Site) -> Result<()> {
     Ok(())
 }
 
+/// The tables are then no longer those by which reparo has chosen them.
+fn kill_after_the_rename(source: SqlClient, dir: &Path, command: &str) -> Result<()> {
+    let programs = program("reparo").with_file_name("");
+    let line = format!("cd '{}' && TZ=UTC PATH='{}' exec {command}", dir.display(), programs.display());
+    let mut reparo = Process::start("bash", ["-c", &line])?;
+    let is_renamed = || source.sql("SELECT 1 FROM shop.journal").is_ok();
+    ensure!(
+        wait_until(PATIENCE, || is_renamed() || !reparo.is_running()) && is_renamed(),
+        "{}",
+        reparo.output()
+    );
+    reparo.kill9();
+    Ok(())
+}
+
 /// The first way of the page, with DDL and keyless rows. A replica with `-source` must follow.
 pub(crate) fn from_the_pumps(site: &mut Site) -> Result<()> {
     let (source, mariadb, folder) = (site.source.client(), Mariadb::start()?, tempfile::tempdir()?);
@@ -156,8 +173,9 @@ pub(crate) fn from_the_pumps(site: &mut Site) -> Result<()> {
          UPDATE orders SET price = 6 WHERE id = 3; CREATE TABLE young (id INT PRIMARY KEY); INSERT INTO young VALUES (1);
          RENAME TABLE log TO journal; CREATE VIEW cheap AS SELECT id FROM orders WHERE price < 6; UPDATE kept.t SET v = 1",
     )?;
+    source.sql(NIGHTLY)?;
     let (stop, stop_ts) = (note_the_time(site)?, site.source.now()?);
-    source.sql(&format!("DELETE FROM shop.orders; {DROP}"))?;
+    source.sql(&format!("DELETE FROM shop.orders; {DROP}; {NIGHTLY}"))?;
     let command = block("reparo restore")?
         .replace("10.0.0.1:2379", &site.source.pd_address())
         .replace("/backups/", "")
@@ -166,6 +184,7 @@ pub(crate) fn from_the_pumps(site: &mut Site) -> Result<()> {
     expect_refusal(run(dir, &command), "br restore")?;
     br(site, "restore", &dir.join("monday"))?;
     let expected = expected(site, stop_ts)?;
+    kill_after_the_rename(source, dir, &command)?;
     let summary = run(dir, &command).map_err(anyhow::Error::msg)?;
     ensure!(summary.contains("no gaps") && summary.contains("LEFT ALONE: kept.t"), "{summary}");
     expect_contents(&source, &expected)?;
