@@ -45,6 +45,15 @@ pub enum Error {
         /// The databases that would be overwritten.
         databases: String,
     },
+    /// The same restore is complete, and a second run may double rows.
+    #[error(
+        "this restore was completed before, and a second run may double rows. Reparo cannot check all of its result: {why}. \
+         If you have emptied these tables or loaded them again since, add -restart. Otherwise, nothing is left to do"
+    )]
+    AlreadyRestored {
+        /// Why rows cannot be compared.
+        why: String,
+    },
     /// A restore into the source cluster may start before the backup, and has changes that must not run twice.
     #[error(
         "{tables}: the range has DDL or keyless changes for these, and the backup may have some of them already. \

@@ -11,6 +11,9 @@ use crate::restore::settings::RestoreSettings;
 use crate::summary::Summary;
 
 /// Returns the summary of the earlier run, if the destination still has its result. `None`: the restore must run.
+///
+/// # Errors
+/// [`Error::AlreadyRestored`] if the destination does not tell.
 pub(super) async fn earlier_result(
     settings: &RestoreSettings,
     context: &Context,
@@ -25,7 +28,11 @@ pub(super) async fn earlier_result(
         ProveSettings { range, destination: settings.database().cloned(), memory: settings.memory.clone() };
     let report = Box::pin(prove(&check, context)).await?;
     let tables = || report.comparisons.iter().flat_map(|tables| tables.values());
-    if !tables().all(TableComparison::matches) || tables().all(|table| table.expected_rows == 0) {
+    let matches = tables().all(TableComparison::matches);
+    if matches && report.uncompared_rows > 0 {
+        return Err(Error::AlreadyRestored { why: report.notes.join("; ") });
+    }
+    if !matches || tables().all(|table| table.expected_rows == 0) {
         tracing::warn!(
             "this restore was completed before, and runs again: rows of keyless tables are duplicated unless the tables are empty; \
              -continue would start where it ended"

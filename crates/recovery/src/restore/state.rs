@@ -48,8 +48,11 @@ impl RestoreState {
 
     /// Whether the last restore was this one, and is complete, and nothing says that it shall run again.
     pub(crate) fn is_repeated(&self, settings: &RestoreSettings, range: &CheckedRange) -> bool {
-        let is_same =
-            |last: &RestoreRow| last.stage == Stage::Finished && last.identity == identity(settings, range);
+        let is_same = |last: &RestoreRow| {
+            last.stage == Stage::Finished
+                && last.identity == identity(settings, range)
+                && last.through == range.requested_range.through
+        };
         self.last_restore.as_ref().is_some_and(is_same) && !settings.restart && !settings.is_newly_loaded
     }
 
