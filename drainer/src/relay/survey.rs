@@ -33,6 +33,9 @@ impl Survey {
         // If the checkpoint is above the coverage, the records between them show who has moved it.
         let commit_ts = coverage.map_or(checkpoint, |coverage| coverage.through.min(checkpoint));
         let mut reader = Reader::open(dir, Bookmark { commit_ts, ..start }, CommitTs::MAX, TimeZone::UTC)?;
+        if coverage.is_some() {
+            reader.skip_earlier_files();
+        }
         let mut coverage = coverage;
         while let Some(message) = reader.next_message()? {
             coverage = coverage.filter(|_| message.has_details());

@@ -350,3 +350,16 @@ fn an_open_log_keeps_its_complete_commits_while_the_drainer_goes_on() {
     assert_eq!(read_all(opened.reader(ts(5), TimeZone::UTC)), [txn(10), ddl(20, false)]);
     assert_eq!(read_all(opened.reader(ts(10), TimeZone::UTC)), [ddl(20, false)]);
 }
+
+#[test]
+fn a_copy_without_its_last_records_ends_where_they_begin() {
+    let dir = tempdir().unwrap();
+    let mut log = open(dir.path(), A_FILE_A_RECORD);
+    write(&mut log, &[txn(10), txn(20), txn(30), txn(40)], 50);
+    log.prepare_checkpoint(ts(5), checkpoint(50, false)).unwrap();
+    let whole = OpenLog::open(dir.path()).unwrap();
+    assert_eq!(whole.range().through, ts(50));
+    assert_eq!(read_all(whole.reader(ts(30), TimeZone::UTC)), [txn(40)]);
+    paths(dir.path())[3..].iter().for_each(|path| fs::remove_file(path).unwrap());
+    assert_eq!(OpenLog::open(dir.path()).unwrap().range().through, ts(30));
+}

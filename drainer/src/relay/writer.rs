@@ -7,13 +7,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use binlog_catalog::Event;
-use binlog_formats::files::framing::{
-    CheckedRecord, CheckedRecords, MAX_PAYLOAD, RecordFile, list_files, new_path, open_file,
-};
+use binlog_formats::files::framing::{MAX_PAYLOAD, RecordFile, list_files, new_path, open_file};
 use binlog_formats::files::{FileInfo, WriterOptions};
 use binlog_formats::messages::Encoder;
 use binlog_formats::messages::message::Binlog;
-use binlog_formats::relay::{Bookmark, Coverage, Error as LogError, Reader};
+use binlog_formats::relay::{Bookmark, Coverage, Error as LogError, Reader, first_commit_ts};
 use binlog_sink::Checkpoint;
 use binlog_types::{ClusterId, CommitTs};
 use prost::Message as _;
@@ -115,6 +113,7 @@ impl Writer {
                     through: position.unwrap_or_default(),
                     needed_through: if was_killed { start.now } else { applied_through },
                     is_consistent: false,
+                    last_record: CommitTs::ZERO,
                 };
                 coverage.save(dir)?;
                 (coverage, Bookmark { commit_ts: coverage.through, file: first_file, offset: 0 })
@@ -125,7 +124,7 @@ impl Writer {
             if file.name.index < coverage.first_file {
                 delete(&file.path)?;
             } else if file.name.index < end.file {
-                let next_begins = files.get(position + 1).and_then(first_commit_ts);
+                let next_begins = files.get(position + 1).and_then(|next| first_commit_ts(&next.path));
                 let through =
                     next_begins.map_or(end.commit_ts, |next| end.commit_ts.min(next.ts().prev().into()));
                 closed_files.push_back(ClosedFile { index: file.name.index, path: file.path, through });
@@ -232,6 +231,7 @@ impl Writer {
         let Some(Unfinished { commit_ts, .. }) = self.unfinished.take() else { return Ok(()) };
         self.file.finish().map_err(RelayError::file("write", &self.path))?;
         self.complete = Bookmark { commit_ts, offset: self.file.len(), ..self.complete };
+        self.coverage.last_record = commit_ts;
         if self.file.len() >= self.options.max_file_bytes {
             self.file.sync().map_err(RelayError::file("write", &self.path))?;
             let (file, path) = new_path(&self.options, self.complete.file + 1);
@@ -283,14 +283,6 @@ fn keep_copy(dir: &Path, files: &[FileInfo], now: CommitTs) -> Result<(), RelayE
     binlog_disk::sync_dir(&copy).map_err(RelayError::file("write", &copy))?;
     tracing::warn!(dir = %copy.display(), "keeping the old relay log; delete it when the drainer has caught up");
     Ok(())
-}
-
-/// `None`: the file does not begin with an intact record.
-fn first_commit_ts(file: &FileInfo) -> Option<CommitTs> {
-    match CheckedRecords::open(&file.path, 0).ok()?.advance().ok()?? {
-        CheckedRecord::Intact { commit_ts, .. } => Some(commit_ts),
-        CheckedRecord::Damaged { .. } => None,
-    }
 }
 
 fn is_empty(file: &FileInfo) -> bool {

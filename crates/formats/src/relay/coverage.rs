@@ -28,6 +28,10 @@ pub struct Coverage {
     pub needed_through: CommitTs,
     /// Whether the checkpoint at `through` is consistent.
     pub is_consistent: bool,
+    /// The files have a record with this commit_ts, unless it is deleted. Without this, a copy that lacks its last records
+    /// would look like the log of an idle cluster. 0: not known.
+    #[serde(default)]
+    pub last_record: CommitTs,
 }
 
 impl Coverage {

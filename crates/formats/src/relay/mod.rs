@@ -14,4 +14,4 @@ mod reader;
 pub use coverage::Coverage;
 pub use error::Error;
 pub use open_log::OpenLog;
-pub use reader::{Bookmark, Reader};
+pub use reader::{Bookmark, Reader, first_commit_ts};

@@ -84,7 +84,8 @@ impl OpenLog {
         // If the original has written to the log since, the coverage is out of date.
         match coverage.filter(|_| end.is_ours) {
             Some(coverage) => {
-                let through = coverage.through.max(end.commit_ts);
+                let lacks_tail = coverage.last_record > end.commit_ts.max(coverage.after);
+                let through = if lacks_tail { end.commit_ts } else { coverage.through.max(end.commit_ts) };
                 log.range = Range { after: coverage.after.min(through), through };
                 log.cluster = Some(coverage.cluster);
             }
@@ -136,7 +137,11 @@ impl OpenLog {
     /// Reads the complete commits above `after`. `zone` is the time zone of the original drainer's machine.
     pub fn reader(&self, after: CommitTs, zone: TimeZone) -> Reader {
         let first_file = self.files.first().map_or(0, |file| file.info.name.index);
-        self.reader_from(first_file, Range { after, through: self.last_complete }, zone)
+        let mut reader = self.reader_from(first_file, Range { after, through: self.last_complete }, zone);
+        if self.cluster.is_some() {
+            reader.skip_earlier_files();
+        }
+        reader
     }
 
     fn reader_from(&self, file: u64, range: Range, zone: TimeZone) -> Reader {

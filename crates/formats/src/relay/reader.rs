@@ -88,6 +88,19 @@ impl Reader {
         }
     }
 
+    /// Passes over the files that end at or below the start, without reading them. A retention may keep thousands. Call this
+    /// first, and only for a log of our drainer: the Go version writes earlier events again after a restart.
+    pub fn skip_earlier_files(&mut self) {
+        let begins_earlier = |file: &LogFile| {
+            first_commit_ts(&file.info.path).is_some_and(|first| first <= self.complete.commit_ts)
+        };
+        let earlier = self.files.as_slice().partition_point(begins_earlier);
+        // The last of them may go on above the start.
+        if let Some(skipped) = earlier.checked_sub(2).and_then(|last| self.files.nth(last)) {
+            self.next_file = skipped.info.name.index + 1;
+        }
+    }
+
     /// The end of the last commit_ts that is read completely.
     pub fn complete(&self) -> Bookmark {
         self.complete
@@ -201,5 +214,13 @@ impl Reader {
     fn unreadable(&self, why: String) -> Error {
         let path = self.file.as_ref().map_or(&self.dir, |(path, _)| path).clone();
         Error::Unreadable { path, commit_ts: self.record.unwrap_or(self.complete).commit_ts, why }
+    }
+}
+
+/// The commit_ts of a file's first record. `None`: the file does not begin with an intact one.
+pub fn first_commit_ts(path: &Path) -> Option<CommitTs> {
+    match CheckedRecords::open(path, 0).ok()?.advance().ok()?? {
+        CheckedRecord::Intact { commit_ts, .. } => Some(commit_ts),
+        CheckedRecord::Damaged { .. } => None,
     }
 }
