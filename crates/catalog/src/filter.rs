@@ -1,5 +1,7 @@
 //! Selects databases and tables by name.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use regex::{Regex, RegexBuilder};
 
 /// The system databases: TiDB's own, and the ones where drainer and reparo keep progress and dropped tables. If that
@@ -25,7 +27,10 @@ pub const SYSTEM_SCHEMAS: [&str; 8] = [
 #[derive(Clone, Debug, Default)]
 pub struct TableFilter {
     do_dbs: Vec<Regex>,
+    /// Those that are not in `plain_do_tables`.
     do_tables: Vec<(Regex, Regex)>,
+    /// The tables with literal ASCII names, in lower case, by their databases. A list may have thousands.
+    plain_do_tables: BTreeMap<String, BTreeSet<String>>,
     ignore_dbs: Vec<Regex>,
     ignore_tables: Vec<(Regex, Regex)>,
     lists: FilterLists,
@@ -103,9 +108,17 @@ impl TableFilter {
         ignore_dbs: &[String],
         ignore_tables: &[(String, String)],
     ) -> Result<Self, regex::Error> {
+        let is_plain = |name: &str| name.is_ascii() && !name.starts_with('~');
+        let (plain, others): (Vec<_>, Vec<_>) =
+            do_tables.iter().cloned().partition(|(db, table)| is_plain(db) && is_plain(table));
+        let mut plain_do_tables: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+        for (db, table) in plain {
+            plain_do_tables.entry(db.to_ascii_lowercase()).or_default().insert(table.to_ascii_lowercase());
+        }
         Ok(TableFilter {
             do_dbs: patterns(do_dbs)?,
-            do_tables: table_patterns(do_tables)?,
+            do_tables: table_patterns(&others)?,
+            plain_do_tables,
             ignore_dbs: patterns(ignore_dbs)?,
             ignore_tables: table_patterns(ignore_tables)?,
             lists: FilterLists {
@@ -154,8 +167,18 @@ impl TableFilter {
     /// Whether the filter allows the database, or might allow one of its tables.
     pub fn needs_database(&self, schema: &str) -> bool {
         let db = |list: &[Regex]| list.iter().any(|r| r.is_match(schema));
-        self.allows(schema, "")
-            || self.do_tables.iter().any(|(d, _)| d.is_match(schema)) && !db(&self.ignore_dbs)
+        let has_tables =
+            self.plain_tables_of(schema).is_some() || self.do_tables.iter().any(|(d, _)| d.is_match(schema));
+        self.allows(schema, "") || has_tables && !db(&self.ignore_dbs)
+    }
+
+    fn plain_tables_of(&self, schema: &str) -> Option<&BTreeSet<String>> {
+        // Most filters have none, and should not pay for the lower case.
+        if self.plain_do_tables.is_empty() {
+            None
+        } else {
+            self.plain_do_tables.get(&schema.to_ascii_lowercase())
+        }
     }
 
     /// Whether a table passes the filter. With an empty table name: whether the database does.
@@ -163,8 +186,12 @@ impl TableFilter {
         let db = |list: &[Regex]| list.iter().any(|r| r.is_match(schema));
         let pair =
             |list: &[(Regex, Regex)]| list.iter().any(|(d, t)| d.is_match(schema) && t.is_match(table));
-        let wanted =
-            self.do_dbs.is_empty() && self.do_tables.is_empty() || db(&self.do_dbs) || pair(&self.do_tables);
+        let wanted = self.do_dbs.is_empty() && self.lists.do_tables.is_empty()
+            || db(&self.do_dbs)
+            || pair(&self.do_tables)
+            || self
+                .plain_tables_of(schema)
+                .is_some_and(|tables| tables.contains(&table.to_ascii_lowercase()));
         wanted && !db(&self.ignore_dbs) && !pair(&self.ignore_tables)
     }
 }
