@@ -29,6 +29,7 @@ const TALKING_CRATES: [&str; 5] =
 /// found no problem. `args` excludes the program name.
 pub fn main(args: Vec<OsString>) -> ExitCode {
     binlog_cli::prevent_core_dumps();
+    binlog_cli::raise_open_files();
     let has_environment =
         std::env::vars_os().any(|(name, _)| name.to_string_lossy().starts_with(PROGRAM.env_prefix));
     if let Err(exit) = Command::check_help(&args, has_environment) {

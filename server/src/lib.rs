@@ -42,11 +42,11 @@ mod writing;
 #[doc(hidden)]
 pub mod internals;
 
+pub use binlog_cli::raise_open_files;
 pub use binlog_monitor::FreeSpace;
 pub use error::Error;
 pub use process::main;
 pub use retention::free_space::SpaceProbe;
 pub use run::{Pump, run, start};
-pub use serving::connection_slots::raise_open_files;
 pub use settings::config::{Config, PurgedPull, StorageConfig};
 pub use settings::flags::PROGRAM;

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::process::{Resource, getrlimit};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
@@ -25,13 +25,6 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_CLOSED_AT_ONCE: usize = 16;
 /// How long a new client waits until an idle connection has closed.
 const SLOT_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Raises this process's limit of open files to the highest that the system allows, as Go programs do.
-pub fn raise_open_files() {
-    let limit = getrlimit(Resource::Nofile);
-    // macOS reports that there is no maximum, but refuses high limits. Then the limit stays as it is.
-    let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
-}
 
 /// How many client connections are possible with this limit of open files.
 fn max_connections(max_open_files: u64) -> u64 {
