@@ -77,7 +77,7 @@ pub use replica::Replica;
 pub use s3_server::{S3Fault, S3Server};
 pub use sql_client::SqlClient;
 pub use sql_server::{Mariadb, Mysql, ServerKind, SqlServer};
-pub use tidb_cluster::{TidbCluster, TidbPart, TidbPrograms, TidbVersion};
+pub use tidb_cluster::{LoneTidb, TidbCluster, TidbPart, TidbPrograms, TidbVersion};
 pub use tidb_snapshots::TidbSnapshots;
 pub use tls::{Authority, CertFiles};
 pub use zstd::{unzstd, zstd};

@@ -111,6 +111,48 @@ pub enum TidbPart {
     Tidb,
 }
 
+/// A TiDB that keeps its rows by itself, in unistore. It is a real destination, and needs no PD and no TiKV.
+#[derive(Debug)]
+pub struct LoneTidb {
+    /// Its client.
+    pub client: SqlClient,
+    _process: Process,
+    _folder: TempDir,
+}
+
+impl LoneTidb {
+    /// Starts it, and waits until it serves.
+    ///
+    /// # Errors
+    /// When the server does not start.
+    pub fn start(programs: &TidbPrograms) -> anyhow::Result<Self> {
+        let (folder, port) = (tempfile::tempdir()?, free_port());
+        let config = folder.path().join("tidb.toml");
+        fs::write(&config, TIDB_CONFIG)?;
+        let mut flags = tidb_flags(port);
+        flags.extend([
+            format!("--config={}", config.display()),
+            "--store=unistore".to_owned(),
+            "--path=data".to_owned(),
+        ]);
+        let mut process = Process::start(programs.dir.join("tidb-server"), &flags)?;
+        process.wait_for_port(port, START_TIMEOUT)?;
+        Ok(LoneTidb { client: SqlClient::new(port), _process: process, _folder: folder })
+    }
+}
+
+/// Lets a TiDB listen only on 127.0.0.1.
+fn tidb_flags(sql_port: u16) -> Vec<String> {
+    vec![
+        "--host=127.0.0.1".to_owned(),
+        "--advertise-address=127.0.0.1".to_owned(),
+        "--status-host=127.0.0.1".to_owned(),
+        "--socket=socket".to_owned(),
+        format!("-P={sql_port}"),
+        format!("--status={}", free_port()),
+    ]
+}
+
 /// One PD, one TiKV and one TiDB, which listen only on 127.0.0.1. They end when this value is dropped.
 #[derive(Debug)]
 pub struct TidbCluster {
@@ -152,18 +194,17 @@ impl TidbCluster {
             format!("--addr=127.0.0.1:{}", free_port()),
             format!("--status-addr=127.0.0.1:{}", free_port()),
         ];
-        let binlog = if sends_binlogs { "[binlog]\nenable = true\n" } else { "" };
-        let tidb = vec![
-            config("tidb", &format!("{TIDB_CONFIG}{binlog}"))?,
+        // Binlogs do not depend on regions, and a region for each table keeps TiKV busy.
+        let text = match sends_binlogs {
+            true => format!("split-table = false{TIDB_CONFIG}[binlog]\nenable = true\n"),
+            false => TIDB_CONFIG.to_owned(),
+        };
+        let mut tidb = tidb_flags(sql_port);
+        tidb.extend([
+            config("tidb", &text)?,
             "--store=tikv".to_owned(),
             format!("--path=127.0.0.1:{pd_port}"),
-            "--host=127.0.0.1".to_owned(),
-            "--advertise-address=127.0.0.1".to_owned(),
-            "--status-host=127.0.0.1".to_owned(),
-            "--socket=socket".to_owned(),
-            format!("-P={sql_port}"),
-            format!("--status={}", free_port()),
-        ];
+        ]);
         let mut cluster = TidbCluster {
             processes: [None, None, None],
             flags: [pd, tikv, tidb],

@@ -98,9 +98,9 @@ pub(crate) fn by_br(site: &mut Site) -> anyhow::Result<()> {
     let restore = |site: &Site, dir: &Path, flags: &[String]| {
         let advice =
             site.reparo("restore", flags).err().context("reparo cannot load BR's files")?.to_string();
-        let pd = format!("--pd {}", site.second_cluster.pd_address());
+        let pd = format!("--pd {}", site.second_cluster().pd_address());
         ensure!(advice.contains("br restore full") && advice.contains(&pd), "{advice}");
-        run("restore", &site.second_cluster, dir)?;
+        run("restore", site.second_cluster(), dir)?;
         site.reparo("restore", flags)
     };
     restore_after_backup(site, |dir| run("backup", &site.source, dir), restore, Target::Tidb)

@@ -14,7 +14,7 @@ pub(crate) fn of_all_pairs(site: &mut Site) -> Result<()> {
     let chosen = std::env::var("BINLOG_TYPES").ok();
     let is_chosen =
         |ty: &&Type| chosen.as_ref().is_none_or(|names| names.split(',').any(|name| name == ty.name));
-    let (oracle, mut total) = (Oracle::start()?, Verdict::default());
+    let (oracle, mut total) = (Oracle::start(site)?, Verdict::default());
     for old in TYPES.iter().filter(is_chosen) {
         let fitting = fitting_values(site.source.client(), old)?;
         let verdict = oracle.judge(site, &[scenario(old, &fitting)?])?;

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use anyhow::{Context as _, Result, ensure};
 use binlog_e2e::checkpoint;
 use binlog_testkit::{
-    Comparison, DatabaseContents, Mariadb, SqlClient, SqlServer, TableContents, wait_until,
+    Comparison, DatabaseContents, LoneTidb, Mariadb, SqlClient, SqlServer, TableContents, wait_until,
 };
 use binlog_types::Ts;
 
@@ -88,11 +88,12 @@ impl Contents {
 /// Judges a MySQL, a MariaDB, a TiDB and a restore.
 pub(crate) struct Oracle {
     mariadb: SqlServer,
+    tidb: LoneTidb,
 }
 
 impl Oracle {
-    pub(crate) fn start() -> Result<Self> {
-        Ok(Oracle { mariadb: Mariadb::start()? })
+    pub(crate) fn start(site: &Site) -> Result<Self> {
+        Ok(Oracle { mariadb: Mariadb::start()?, tidb: LoneTidb::start(&site.programs)? })
     }
 
     /// Runs the scenarios, which have different databases. Leaves all servers empty.
@@ -100,7 +101,7 @@ impl Oracle {
         let start = site.source.now()?;
         let mut servers = vec![("MySQL", site.client(Target::Mysql)), ("MariaDB", *self.mariadb)];
         if scenarios.iter().all(|scenario| scenario.targets.contains(&Target::Tidb)) {
-            servers.push(("TiDB", site.client(Target::Tidb)));
+            servers.push(("TiDB", self.tidb.client));
         }
         let mut drainers = Vec::new();
         for (_, client) in &servers {
@@ -125,7 +126,7 @@ impl Oracle {
         }
         drop(drainers);
         restore(site, start, end, scenarios, &source, &mut verdict)?;
-        drop_databases(&self.mariadb)?;
+        [*self.mariadb, self.tidb.client].iter().try_for_each(drop_databases)?;
         site.clear()?;
         Ok(verdict)
     }

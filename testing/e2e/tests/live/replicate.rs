@@ -11,7 +11,7 @@ use crate::site::{Site, Target, drop_databases, expect_contents};
 
 pub(crate) fn check(site: &mut Site, scenario: &Scenario) -> anyhow::Result<()> {
     if scenario.needs_oracle() {
-        let verdict = Oracle::start()?.judge(site, std::slice::from_ref(scenario))?;
+        let verdict = Oracle::start(site)?.judge(site, std::slice::from_ref(scenario))?;
         ensure!(verdict.faults.is_empty(), "{verdict}");
         return Ok(());
     }

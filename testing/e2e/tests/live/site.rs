@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::process::{Command, Output};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
@@ -76,41 +77,49 @@ pub(crate) struct Site {
     pub(crate) drainers: Vec<(Target, Node)>,
     pub(crate) pumps: Vec<Node>,
     pub(crate) source: TidbCluster,
-    pub(crate) second_cluster: TidbCluster,
+    /// It starts when a test first needs it.
+    second_cluster: OnceLock<TidbCluster>,
     mysql: SqlServer,
 }
 
 impl Site {
     pub(crate) fn start(programs: &TidbPrograms, mode: Mode) -> anyhow::Result<Self> {
-        eprintln!("starting two clusters, for {mode}");
-        let start_second = || {
-            let mut cluster = TidbCluster::without_tidb(programs, false)?;
-            cluster.start(TidbPart::Tidb).map(|()| cluster)
+        eprintln!("starting a cluster, for {mode}");
+        let mut source = TidbCluster::without_tidb(programs, mode == Mode::Binlogs)?;
+        // After each kill of TiDB, the default would hold the pumps for more than three minutes.
+        let settings = "gen-binlog-interval = 1\nrollback-after = '30s'";
+        let (pd_url, config) = (source.pd_url(), format!("capture = {}\n{settings}", mode == Mode::Capture));
+        let start_pumps = || -> anyhow::Result<Vec<Node>> {
+            (0..2).map(|_| Node::start("pump", &pd_url, &config)).collect()
         };
-        std::thread::scope(|threads| {
-            let second = threads.spawn(start_second);
-            let mut source = TidbCluster::without_tidb(programs, mode == Mode::Binlogs)?;
-            // After each kill of TiDB, the default would hold the pumps for more than three minutes.
-            let settings = "gen-binlog-interval = 1\nrollback-after = '30s'";
-            let (pd_url, config) =
-                (source.pd_url(), format!("capture = {}\n{settings}", mode == Mode::Capture));
-            let start_pumps = || -> anyhow::Result<Vec<Node>> {
-                (0..2).map(|_| Node::start("pump", &pd_url, &config)).collect()
-            };
-            // As users do it: TiDB needs pumps for its binlogs, and a capture joins a running cluster.
-            let early_pumps = (mode == Mode::Binlogs).then(start_pumps).transpose()?;
-            source.start(TidbPart::Tidb)?;
-            let pumps = early_pumps.map_or_else(start_pumps, Ok)?;
-            let second_cluster = second.join().ok().context("the start of the second cluster panicked")??;
-            let (programs, mysql) = (programs.clone(), Mysql::start()?);
-            Ok(Site { mode, programs, drainers: Vec::new(), pumps, source, second_cluster, mysql })
+        // As users do it: TiDB needs pumps for its binlogs, and a capture joins a running cluster.
+        let early_pumps = (mode == Mode::Binlogs).then(start_pumps).transpose()?;
+        source.start(TidbPart::Tidb)?;
+        let pumps = early_pumps.map_or_else(start_pumps, Ok)?;
+        let (programs, mysql) = (programs.clone(), Mysql::start()?);
+        Ok(Site {
+            mode,
+            programs,
+            drainers: Vec::new(),
+            pumps,
+            source,
+            second_cluster: OnceLock::new(),
+            mysql,
+        })
+    }
+
+    pub(crate) fn second_cluster(&self) -> &TidbCluster {
+        self.second_cluster.get_or_init(|| {
+            let mut cluster = TidbCluster::without_tidb(&self.programs, false).expect("PD and TiKV start");
+            cluster.start(TidbPart::Tidb).expect("TiDB starts");
+            cluster
         })
     }
 
     pub(crate) fn client(&self, target: Target) -> SqlClient {
         match target {
             Target::Mysql => *self.mysql,
-            Target::Tidb => self.second_cluster.client(),
+            Target::Tidb => self.second_cluster().client(),
         }
     }
 
@@ -199,11 +208,9 @@ impl Site {
     pub(crate) fn clear(&mut self) -> anyhow::Result<()> {
         self.drainers.clear();
         self.pumps.iter_mut().try_for_each(Node::ensure_running)?;
-        let clients = [self.source.client(), self.client(Target::Mysql), self.client(Target::Tidb)];
-        std::thread::scope(|threads| {
-            let drops = clients.map(|client| threads.spawn(move || drop_databases(&client)));
-            drops.into_iter().try_for_each(|drop| drop.join().ok().context("a DROP DATABASE has panicked")?)
-        })
+        let mut clients = vec![self.source.client(), self.client(Target::Mysql)];
+        clients.extend(self.second_cluster.get().map(TidbCluster::client));
+        clients.iter().try_for_each(drop_databases)
     }
 }
 

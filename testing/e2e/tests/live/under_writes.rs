@@ -82,7 +82,7 @@ pub(crate) fn ddl(site: &mut Site) -> anyhow::Result<()> {
 /// A pump that captures one database follows its tables to their new keys, also those that came while it was down.
 pub(crate) fn selected_tables(site: &mut Site) -> anyhow::Result<()> {
     // The pumps of the first cluster capture everything, and would refuse this one.
-    let cluster = &site.second_cluster;
+    let cluster = site.second_cluster();
     let (source, copy) = (cluster.client(), site.client(Target::Mysql));
     let mut pump = Node::start("pump", &cluster.pd_url(), "capture = true\ndb = ['busy']")?;
     let start = cluster.now()?;

@@ -30,7 +30,7 @@ fn scenario(seed: u64, mode: Mode) -> Result<Scenario> {
 
 /// Runs all seeds. Then shrinks the first one that has failed.
 pub(crate) fn judge_seeds(site: &mut Site) -> Result<()> {
-    let (oracle, seeds) = (Oracle::start()?, seeds()?.collect::<Vec<_>>());
+    let (oracle, seeds) = (Oracle::start(site)?, seeds()?.collect::<Vec<_>>());
     let (mut total, mut failed) = (Verdict::default(), Vec::new());
     for group in seeds.chunks(SEEDS_AT_ONCE) {
         let scenarios = group.iter().map(|seed| scenario(*seed, site.mode)).collect::<Result<Vec<_>>>()?;
