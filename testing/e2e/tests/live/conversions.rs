@@ -17,7 +17,10 @@ pub(crate) fn of_all_pairs(site: &mut Site) -> Result<()> {
     let (oracle, mut total) = (Oracle::start(site)?, Verdict::default());
     for old in TYPES.iter().filter(is_chosen) {
         let fitting = fitting_values(site.source.client(), old)?;
-        let verdict = oracle.judge(site, &[scenario(old, &fitting)?])?;
+        let targets = TYPES.iter().zip(&fitting).filter(|(new, _)| new.name != old.name);
+        let scenarios =
+            targets.map(|(new, fitting)| scenario(old, new, fitting)).collect::<Result<Vec<_>>>()?;
+        let verdict = oracle.judge(site, &scenarios)?;
         eprintln!("from {}: {verdict}", old.sql);
         total.add(verdict);
     }
@@ -56,35 +59,33 @@ async fn fitting_values(source: SqlClient, old: &Type) -> Result<Vec<Vec<&'stati
     Ok(fitting)
 }
 
-/// A keyless table for each new type. The column `a` keeps its NULL, and `b` becomes NOT NULL.
+/// Keyless tables, in which the column `a` keeps its NULL, and `b` becomes NOT NULL.
 ///
-/// The tables `fit_…` have the values that fit. The tables `all_…` have all, and are converted without the strict mode.
-fn scenario(old: &Type, fitting: &[Vec<&str>]) -> Result<Scenario> {
-    let database = format!("from_{}", old.name);
+/// The table `fitting` has the values that fit. The table `every` has all, and is converted without the strict mode.
+fn scenario(old: &Type, new: &Type, fitting: &[&str]) -> Result<Scenario> {
+    let database = format!("from_{}_to_{}_", old.name, new.name);
     let mut lines =
         vec!["-- into: mysql".to_owned(), format!("CREATE DATABASE {database}"), format!("USE {database}")];
-    for (new, fitting) in TYPES.iter().zip(fitting).filter(|(new, _)| new.name != old.name) {
-        let mut variants = vec![("fit", fitting.as_slice(), "DEFAULT")];
-        if fitting.len() < old.values.len() {
-            variants.push(("all", old.values, "''"));
-        }
-        for (kind, values, sql_mode) in variants.into_iter().filter(|(_, values, _)| !values.is_empty()) {
-            let (table, first) = (format!("{kind}_{}", new.name), values[0]);
-            let rows: Vec<String> =
-                values.iter().enumerate().map(|(id, value)| format!("({id}, {value}, {value})")).collect();
-            lines.extend([
-                format!("-- may-doubt: {database}.{table}"),
-                format!("CREATE TABLE {table} (n INT, a {0} NULL, b {0} NULL)", old.sql),
-                "SET sql_mode = ''".to_owned(),
-                format!("INSERT INTO {table} VALUES (-1, NULL, {first}), {}", rows.join(", ")),
-                format!("SET sql_mode = {sql_mode}"),
-                format!("-- try: ALTER TABLE {table} MODIFY a {0} NULL, MODIFY b {0} NOT NULL", new.sql),
-                "SET sql_mode = ''".to_owned(),
-                // The destination must find each row by its converted values.
-                format!("UPDATE {table} SET n = n + 100"),
-                format!("DELETE FROM {table} WHERE n = 99"),
-            ]);
-        }
+    let mut tables = vec![("fitting", fitting, "DEFAULT")];
+    if fitting.len() < old.values.len() {
+        tables.push(("every", old.values, "''"));
+    }
+    for (table, values, sql_mode) in tables {
+        let Some(first) = values.first() else { continue };
+        let rows: Vec<String> =
+            values.iter().enumerate().map(|(id, value)| format!("({id}, {value}, {value})")).collect();
+        lines.extend([
+            format!("-- may-doubt: {database}.{table}"),
+            format!("CREATE TABLE {table} (n INT, a {0} NULL, b {0} NULL)", old.sql),
+            "SET sql_mode = ''".to_owned(),
+            format!("INSERT INTO {table} VALUES (-1, NULL, {first}), {}", rows.join(", ")),
+            format!("SET sql_mode = {sql_mode}"),
+            format!("-- try: ALTER TABLE {table} MODIFY a {0} NULL, MODIFY b {0} NOT NULL", new.sql),
+            "SET sql_mode = ''".to_owned(),
+            // The destination must find each row by its converted values.
+            format!("UPDATE {table} SET n = n + 100"),
+            format!("DELETE FROM {table} WHERE n = 99"),
+        ]);
     }
     Scenario::parse(&database, &lines.join("\n"))
 }

@@ -16,7 +16,7 @@ pub(crate) struct Node {
     name: &'static str,
     flags: Vec<String>,
     port: u16,
-    _folder: TempDir,
+    folder: TempDir,
 }
 
 impl Node {
@@ -33,7 +33,7 @@ impl Node {
             format!("-config={}", file.display()),
         ];
         let process = launch(name, &flags, port)?;
-        Ok(Node { process, name, flags, port, _folder: folder })
+        Ok(Node { process, name, flags, port, folder })
     }
 
     pub(crate) fn port(&self) -> u16 {
@@ -55,6 +55,12 @@ impl Node {
         self.process.kill9();
         self.process = launch(self.name, &self.flags, self.port)?;
         Ok(())
+    }
+
+    /// Like [`Node::restart`], with another configuration file.
+    pub(crate) fn restart_with(&mut self, config: &str) -> anyhow::Result<()> {
+        std::fs::write(self.folder.path().join("config.toml"), config)?;
+        self.restart()
     }
 
     pub(crate) fn ensure_running(&mut self) -> anyhow::Result<()> {

@@ -112,16 +112,24 @@ impl Oracle {
         let source = Contents::read(site.source.client())?;
         let replicated = source.clone().replicated(scenarios);
         for ((place, client), drainer) in servers.into_iter().zip(&mut drainers) {
+            let mut case = Case::new(place, client, scenarios);
             let has_arrived = || checkpoint(&client).is_some_and(|reached| reached >= end.raw());
-            wait_until(PATIENCE, || has_arrived() || !drainer.process.is_running());
-            if has_arrived() {
-                let case = Case { place, client, doubted: drainer.tables_in_doubt()?, scenarios };
-                case.judge(&replicated, &mut verdict)?;
-            } else {
-                verdict.faults.push(format!(
-                    "{place}: the drainer has stopped: {}",
-                    last_line(&drainer.process.output())
-                ));
+            loop {
+                wait_until(PATIENCE, || has_arrived() || !drainer.process.is_running());
+                if has_arrived() {
+                    case.doubted = drainer.tables_in_doubt()?;
+                    case.judge(&replicated, &mut verdict)?;
+                    break;
+                }
+                if !case.note_stop(&drainer.process.output(), &mut verdict) {
+                    break;
+                }
+                let ignored: Vec<&str> =
+                    case.stopped.iter().flat_map(|scenario| scenario.databases()).collect();
+                let config = config(client, start, scenarios);
+                // If it stops again at once, the next round finds that.
+                let _ = drainer
+                    .restart_with(&format!("{config}\nignore-schemas = 'mysql,{}'", ignored.join(",")));
             }
         }
         drop(drainers);
@@ -177,37 +185,67 @@ fn restore(
     source: &Contents,
     verdict: &mut Verdict,
 ) -> Result<()> {
-    let client = site.client(Target::Mysql);
-    drop_databases(&client)?;
-    let flags =
-        [format!("-after-tso={after}"), format!("-stop={through}"), format!("-into={}", client.url())];
-    let output = site.reparo_output("restore", &flags)?;
-    let text = String::from_utf8([output.stdout, output.stderr].concat())?;
-    let names = text.lines().filter_map(|line| line.strip_prefix("IN DOUBT: ")?.split_once(", since "));
-    let doubted: BTreeMap<String, String> =
-        names.map(|(name, why)| (name.to_lowercase(), why.to_owned())).collect();
-    if !text.contains("restored all changes") {
-        verdict.faults.push(format!("restore: it has stopped: {}", last_line(&text)));
-        return Ok(());
+    let mut case = Case::new("restore", site.client(Target::Mysql), scenarios);
+    loop {
+        drop_databases(&case.client)?;
+        let mut flags = vec![
+            format!("-after-tso={after}"),
+            format!("-stop={through}"),
+            format!("-into={}", case.client.url()),
+        ];
+        if !case.stopped.is_empty() {
+            flags.extend(
+                case.running().flat_map(Scenario::databases).map(|database| format!("-db={database}")),
+            );
+        }
+        let output = site.reparo_output("restore", &flags)?;
+        let text = String::from_utf8([output.stdout, output.stderr].concat())?;
+        if text.contains("restored all changes") {
+            let names =
+                text.lines().filter_map(|line| line.strip_prefix("IN DOUBT: ")?.split_once(", since "));
+            case.doubted = names.map(|(name, why)| (name.to_lowercase(), why.to_owned())).collect();
+            ensure!(output.status.success() == case.doubted.is_empty(), "the exit code is wrong:\n{text}");
+            return case.judge(source, verdict);
+        }
+        if !case.note_stop(&text, verdict) {
+            return Ok(());
+        }
     }
-    ensure!(output.status.success() == doubted.is_empty(), "the exit code is wrong:\n{text}");
-    Case { place: "restore", client, doubted, scenarios }.judge(source, verdict)
 }
 
-fn last_line(text: &str) -> String {
-    text.lines().rfind(|line| !line.contains("[INFO]")).unwrap_or_default().to_owned()
-}
-
-/// A destination that has got to the end.
+/// A destination.
 struct Case<'a> {
     place: &'static str,
     client: SqlClient,
     /// What it names as in doubt, as `database.table` in lower case, and why.
     doubted: BTreeMap<String, String>,
     scenarios: &'a [Scenario],
+    /// The scenarios that have stopped the program. It goes on without them, so that they hide no other fault.
+    stopped: Vec<&'a Scenario>,
 }
 
-impl Case<'_> {
+impl<'a> Case<'a> {
+    fn new(place: &'static str, client: SqlClient, scenarios: &'a [Scenario]) -> Self {
+        Case { place, client, doubted: BTreeMap::new(), scenarios, stopped: Vec::new() }
+    }
+
+    fn running(&self) -> impl Iterator<Item = &'a Scenario> {
+        self.scenarios.iter().filter(|scenario| self.stopped.iter().all(|other| other.name != scenario.name))
+    }
+
+    /// Notes a stop with this log. Returns whether other scenarios can go on.
+    fn note_stop(&mut self, log: &str, verdict: &mut Verdict) -> bool {
+        let error = log.lines().rfind(|line| !line.contains("[INFO]")).unwrap_or_default();
+        verdict.faults.push(format!("{}: stopped: {error}", self.place));
+        let cause = self.running().find(|scenario| scenario.has_database_of(error));
+        self.stopped.extend(cause);
+        cause.is_some() && self.running().next().is_some()
+    }
+
+    fn has_stopped(&self, name: &str) -> bool {
+        self.stopped.iter().any(|scenario| scenario.has_database_of(name))
+    }
+
     fn judge(&self, expected: &Contents, verdict: &mut Verdict) -> Result<()> {
         let (place, found) = (self.place, Contents::read(self.client)?);
         let comparison = Comparison::by_types_in(&self.client)?;
@@ -239,6 +277,7 @@ impl Case<'_> {
         for ((database, table), difference) in differences {
             let name = format!("{database}.{table}");
             match difference {
+                _ if self.has_stopped(&name) => {}
                 _ if self.doubted.contains_key(&name.to_lowercase()) => {
                     verdict.doubted.insert(format!("{place} {name}"), difference.is_some());
                 }
@@ -247,7 +286,9 @@ impl Case<'_> {
             }
         }
         let allowed: BTreeSet<String> = self.scenarios.iter().flat_map(Scenario::allowed_doubts).collect();
-        for (name, why) in self.doubted.iter().filter(|(name, _)| !allowed.contains(*name)) {
+        for (name, why) in
+            self.doubted.iter().filter(|(name, _)| !allowed.contains(*name) && !self.has_stopped(name))
+        {
             verdict.faults.push(format!("{place}: in doubt without a reason: {name}: {why}"));
         }
         Ok(())

@@ -181,16 +181,21 @@ impl Scenario {
         names.map(|(database, table)| format!("{database}.{table}").to_lowercase())
     }
 
-    /// Whether `text` names a database that the scenario creates, or routes to.
-    pub(crate) fn has_database_of(&self, text: &str) -> bool {
-        let created = self.steps.iter().filter_map(|step| match step {
+    /// The databases that the scenario creates.
+    pub(crate) fn databases(&self) -> impl Iterator<Item = &str> {
+        self.steps.iter().filter_map(|step| match step {
             Step::Statement { sql, .. } => {
                 Some(sql.strip_prefix("CREATE DATABASE ")?.trim_matches(['`', ';']))
             }
             _ => None,
-        });
+        })
+    }
+
+    /// Whether `text` names a database that the scenario creates, or routes to.
+    pub(crate) fn has_database_of(&self, text: &str) -> bool {
         let routed = self.routes.iter().map(|(_, (database, _))| database.as_str());
-        created.chain(routed).any(|database| text.to_lowercase().contains(&database.to_lowercase()))
+        let text = text.to_lowercase();
+        self.databases().chain(routed).any(|database| text.contains(&database.to_lowercase()))
     }
 
     /// Runs the statements. Returns the timestamps of the points.
