@@ -64,6 +64,12 @@ pub(crate) struct ChangedObject {
 }
 
 impl Job {
+    /// A timestamp at which TiKV has the results of all earlier jobs on its tables, and nothing of this one. `None`: the job
+    /// does not tell when it began to run.
+    pub fn ran_after(&self) -> Option<u64> {
+        (self.began_ts > self.start_ts).then_some(self.began_ts)
+    }
+
     /// Parses a job.
     ///
     /// # Errors

@@ -69,6 +69,8 @@ struct JobVersion {
     enforced_indexes: HashMap<i64, SchemaObject>,
     /// The start of the transaction that made the version.
     started_at: Ts,
+    /// The start of its first step. A job may show its result long before it ends, while it waits for a transaction.
+    first_step_at: Ts,
 }
 
 /// A table that was changed by a version, but is missing from that version's job.
@@ -208,7 +210,9 @@ impl VersionTracker {
                 open.early_job = objects.last().and_then(|job| JobStep::parse(job.json.clone()).ok());
             }
             open.is_exchange |= job.job_type == job_type::EXCHANGE_TABLE_PARTITION;
-            open.job = Some(JobVersion { tables, enforced_indexes, started_at: Ts::new(started) });
+            let first_step_at = Ts::new(job.ran_after().unwrap_or(started));
+            open.job =
+                Some(JobVersion { tables, enforced_indexes, started_at: Ts::new(started), first_step_at });
         }
     }
 
@@ -345,7 +349,7 @@ impl VersionTracker {
                 }
             }
             let job = open.job.as_ref();
-            let started = job.map(|job| job.started_at).filter(|started| *started > Ts::ZERO);
+            let started = job.map(|job| job.first_step_at).filter(|started| *started > Ts::ZERO);
             let by_job = job.into_iter().flat_map(|job| job.tables.iter().copied());
             next_changes.extend(
                 tables.iter().map(|(_, table, _)| *table).chain(by_job).map(|table| (table, started)),

@@ -122,6 +122,12 @@ fn the_other_table_of_an_exchange_is_read_before_its_next_change() {
         id_removed: false,
     };
     assert_eq!(tracker.tables_without_job(v(2), v(2)), [expected]);
+
+    // The next job is a rename, which has taken effect long before its end.
+    let json = r#"{"id":1002,"type":14,"schema_id":1,"table_id":11,"schema_name":"d","state":6,"err":null,"query":"",
+        "binlog":{"SchemaVersion":2,"FinishedTS":200},"start_ts":1,"real_start_ts":150,"raw_args":null}"#;
+    tracker.add_job(&Job::parse(json.as_bytes()).unwrap(), &job(1002, 2, 11).1);
+    assert_eq!(tracker.tables_without_job(v(2), v(2))[0].next_change, Some(Ts::new(150)));
 }
 
 #[test]
