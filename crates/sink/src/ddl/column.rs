@@ -173,7 +173,9 @@ fn default_text(
     if column.ty.tp == tp::BIT {
         out.push_str(&format!("b'{:b}'", bit_value(value)));
     } else if column.ty.is_bytes() {
-        literal::push_hex(&mut out, value);
+        // TiDB saves a byte that is no UTF-8 as three, so its default may be longer than the column.
+        let fitting = usize::try_from(column.ty.flen).ok().and_then(|len| value.get(..len));
+        literal::push_hex(&mut out, fitting.unwrap_or(value));
     } else if column.ty.tp == tp::ENUM || column.ty.tp == tp::SET || std::str::from_utf8(value).is_ok() {
         literal::push_text(&mut out, &text);
     } else {
