@@ -54,6 +54,13 @@ fn plan_one(
         && !(dialect.expects_repairs && creates_without_text(ddl))
     {
         planner.plan_original_text();
+        // The destination may have the table under its old name, from a backup. Otherwise it gets an empty one.
+        if let ([SchemaChange::CreateTable(table)], job_type::RENAME_TABLE) =
+            (ddl.changes.as_slice(), ddl.job_type)
+        {
+            planner.statements.iter_mut().for_each(|rename| rename.may_lack_its_table = true);
+            planner.create_table(table);
+        }
         return Ok(planner.statements);
     }
     let mut renames: Vec<(&TableRef, &TableRef)> = Vec::new();
@@ -136,6 +143,7 @@ impl Planner<'_> {
             required_table: None,
             time_zone: None,
             sql_modes: Vec::new(),
+            may_lack_its_table: false,
             sqlite_copy: None,
             primary_key: None,
         }

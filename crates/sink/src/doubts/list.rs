@@ -154,9 +154,9 @@ impl List {
 
     /// Whether the destination is known to have other values or rows in this table, so that it may lack a row.
     pub(super) fn explains_missing_rows(&self, database: &str, table: &str) -> bool {
-        use DoubtCause::{Conversion, DdlUnderWrites, MisplacedRows};
+        use DoubtCause::{Conversion, DdlUnderWrites, MisplacedRows, RenamedIntoFilter};
         self.entries.iter().any(|entry| {
-            matches!(entry.doubt.cause, Conversion | DdlUnderWrites | MisplacedRows)
+            matches!(entry.doubt.cause, Conversion | DdlUnderWrites | MisplacedRows | RenamedIntoFilter)
                 && entry.has_name(database, table)
         })
     }

@@ -10,6 +10,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use binlog_catalog::meta::job_type;
 use binlog_catalog::{Ddl, SchemaChange, TableRef, doubt_about};
 use binlog_database::Destination;
 use binlog_types::{ClusterId, CommitTs, Doubt, DoubtCause};
@@ -101,9 +102,17 @@ impl Doubts {
     /// Call this when a DDL is submitted. The rows after it may be applied before [`Doubts::follow`] gets it.
     pub(crate) fn expect(&self, ddl: &Ddl) {
         for change in &ddl.changes {
-            if let SchemaChange::RenameTable { .. } | SchemaChange::ExchangePartition { .. } = change
-                && change.tables().iter().any(|table| self.may_lack_rows(&table.schema, &table.table.name))
-            {
+            let lacks_rows = match change {
+                SchemaChange::RenameTable { .. } | SchemaChange::ExchangePartition { .. } => {
+                    change.tables().iter().any(|table| self.may_lack_rows(&table.schema, &table.table.name))
+                }
+                // The filter makes this of a rename.
+                SchemaChange::CreateTable(_) => {
+                    matches!(ddl.job_type, job_type::RENAME_TABLE | job_type::RENAME_TABLES)
+                }
+                _ => false,
+            };
+            if lacks_rows {
                 let names =
                     change.tables().into_iter().map(|table| format!("{}.{}", table.schema, table.table.name));
                 lock(&self.0.coming_names).extend(names.map(|name| name.to_lowercase()));

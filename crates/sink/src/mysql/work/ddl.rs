@@ -97,6 +97,11 @@ impl DdlRun {
         Ok(())
     }
 
+    fn has_table_in_doubt(&self, connection: &Connection) -> bool {
+        let mut tables = self.changes.iter().flat_map(SchemaChange::tables);
+        tables.any(|table| connection.doubts.may_lack_rows(&table.schema, &table.table.name))
+    }
+
     /// Puts the tables of the DDL in doubt.
     fn doubt(&self, connection: &Connection, reason: &str) {
         let tables = self.changes.iter().flat_map(|change| match change {
@@ -186,9 +191,18 @@ impl DdlRun {
                 connection.doubts.add_at(&statement.location, DoubtCause::View, reason);
                 return Ok(false);
             }
-            let may_have_nothing_to_do = unsure || statement.required_table.is_some();
+            let may_have_nothing_to_do =
+                unsure || statement.required_table.is_some() || statement.may_lack_its_table;
             if code_in(&ALREADY_DONE) || (may_have_nothing_to_do && code_in(&MISSING_OBJECT)) {
                 tracing::warn!(location = %statement.location, statement = statement.sql, %error, "skipped a DDL that is already done");
+                return Ok(false);
+            }
+            // A table that came into the filter is created from its definition, without partitions.
+            if code == Some(NOT_PARTITIONED) && self.has_table_in_doubt(connection) {
+                self.doubt(
+                    connection,
+                    "a DDL on partitions was skipped, because the destination's table has none",
+                );
                 return Ok(false);
             }
             if self.skip_missing_objects && code_in(&MISSING_OBJECT) {
@@ -240,6 +254,8 @@ impl DdlRun {
 
 /// Error code: a row has the unique value of another one.
 const DUPLICATE_ENTRY: u32 = 1062;
+/// Error code: the table has no partitions.
+const NOT_PARTITIONED: u32 = 1505;
 
 /// Counts equal answers with the error 1105. TiDB uses it for passing faults, and for statements that it never accepts.
 #[derive(Debug, Default)]
