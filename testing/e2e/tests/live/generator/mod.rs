@@ -39,7 +39,11 @@ pub(crate) fn judge_seeds(site: &mut Site) -> Result<()> {
         let has_fault = |(_, scenario): &(&u64, &Scenario)| {
             verdict.faults.iter().any(|fault| scenario.has_database_of(fault))
         };
+        let earlier = failed.len();
         failed.extend(group.iter().zip(&scenarios).filter(has_fault).map(|(seed, _)| *seed));
+        for seed in &failed[earlier..] {
+            shrink::save(*seed, &scenario_text(*seed, site.mode))?;
+        }
         total.add(verdict);
     }
     eprintln!("{} seeds: {}", seeds.len(), total.counts());

@@ -30,7 +30,7 @@ const VIEWS: [&str; 7] = [
     "SELECT a.k, b.n FROM {t} a JOIN {u} b ON a.w = b.w WHERE a.w IN (SELECT w FROM {u})",
 ];
 
-/// The text of the scenario for a seed. The mode changes only which tables may be in doubt.
+/// The text of the scenario for a seed. With binlogs, it has no UPDATE IGNORE, and more tables may be in doubt.
 pub(crate) fn scenario_text(seed: u64, mode: Mode) -> String {
     let mut script = Script {
         random: StdRng::seed_from_u64(seed),
@@ -162,7 +162,11 @@ impl Script {
 
     fn write(&mut self, writer: u32, table: &Table) {
         for _ in 0..self.random.random_range(1..=3) {
-            let sql = table.write(&mut self.random, writer);
+            let mut sql = table.write(&mut self.random, writer);
+            // If this skips a row, TiDB's binlog has a DELETE of it. See "What nobody notices" in docs/replicas.md.
+            if self.mode == Mode::Binlogs {
+                sql = sql.replace("UPDATE IGNORE", "UPDATE");
+            }
             self.run(writer, "try", &sql);
         }
     }

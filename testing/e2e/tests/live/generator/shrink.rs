@@ -30,8 +30,13 @@ pub(super) fn shrink(site: &mut Site, oracle: &Oracle, seed: u64, text: &str) ->
         }
         size /= 2;
     }
+    save(seed, &(without_idle_lines(&lines).join("\n") + "\n"))
+}
+
+/// Writes the scenario of a seed into the build directory.
+pub(super) fn save(seed: u64, text: &str) -> Result<PathBuf> {
     let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("seed-{seed}.sql"));
-    std::fs::write(&path, without_idle_lines(&lines).join("\n") + "\n")?;
+    std::fs::write(&path, text)?;
     Ok(path)
 }
 
