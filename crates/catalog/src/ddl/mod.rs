@@ -33,4 +33,4 @@ pub use statement::Statement;
 pub use table_names::rename_tables;
 pub use text_schema::TextSchema;
 pub use views::creation_order;
-pub(crate) use views::stored_query;
+pub(crate) use views::{stored_query, takes_database_from_session};

@@ -18,15 +18,30 @@ fn key(database: &str, table: &str) -> (String, String) {
     (database.to_lowercase(), table.to_lowercase())
 }
 
-/// The tables and views that a view reads, in lower case.
-fn sources_of(view: &TableRef) -> Vec<(String, String)> {
-    let query = stored_query(&view.table).unwrap_or_default();
-    let words: Vec<Token<'_>> = tokens(&query).collect();
-    let sources = QueryNames::of(&words).sources;
+/// The tables and views that a query reads, in lower case, as often as it names them.
+fn sources_in(words: &[Token<'_>], default_database: &str) -> Vec<(String, String)> {
+    let sources = QueryNames::of(words).sources;
     sources
         .iter()
-        .map(|source| key(source.database.as_deref().unwrap_or(&view.schema), &source.table))
+        .map(|source| key(source.database.as_deref().unwrap_or(default_database), &source.table))
         .collect()
+}
+
+fn sources_of(view: &TableRef) -> Vec<(String, String)> {
+    let query = stored_query(&view.table).unwrap_or_default();
+    sources_in(&tokens(&query).collect::<Vec<_>>(), &view.schema)
+}
+
+/// Whether the CREATE VIEW in `words` has a table without a database that is not in the view's own database.
+pub(crate) fn takes_database_from_session(words: &[Token<'_>], view: &TableRef) -> bool {
+    let (written, stored) = (sources_in(words, &view.schema), sources_of(view));
+    let count = |sources: &[(String, String)], name: &(String, String)| {
+        sources.iter().filter(|other| *other == name).count()
+    };
+    let is_elsewhere = |(_, table): &(String, String)| {
+        stored.iter().any(|(database, other)| other == table && *database != view.schema.to_lowercase())
+    };
+    written.iter().any(|name| count(&stored, name) < count(&written, name) && is_elsewhere(name))
 }
 
 /// Returns the sequences, then the tables, and then each view after those that it reads.

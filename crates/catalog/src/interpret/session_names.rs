@@ -7,7 +7,10 @@
 use std::collections::HashSet;
 
 use super::state::State;
-use crate::ddl::{join_batch, rename_tables, split_batch, stored_query, strings_in, with_exact_strings};
+use crate::ddl::{
+    join_batch, rename_tables, split_batch, stored_query, strings_in, takes_database_from_session,
+    with_exact_strings,
+};
 use crate::sql::{Token, TokenKind, backtick, tokens};
 use crate::{Ddl, SchemaChange, Table, TableKind, TableRef, comment_tidb_clauses};
 
@@ -118,30 +121,7 @@ fn has_same_shape(a: &Table, b: &Table) -> bool {
 /// how its `sql_mode` reads `"` and `||`. The stored query has neither dependence.
 fn view_text(ddl: &Ddl, words: &[Token<'_>], view: &TableRef) -> Option<String> {
     let query = stored_query(&view.table)?;
-    let stored: Vec<Token<'_>> = tokens(&query).collect();
-    let qualified_names = |words: &[Token<'_>]| -> Vec<(String, String)> {
-        let pairs = words.windows(3).filter(|pair| pair[1].is_symbol('.'));
-        pairs
-            .filter_map(|pair| Some((name_of(&pair[0])?.to_lowercase(), name_of(&pair[2])?.to_lowercase())))
-            .collect()
-    };
-    let written = qualified_names(words);
-    let sources = stored
-        .windows(4)
-        .filter(|w| ["from", "join"].iter().any(|word| w[0].is_word(word)) || w[0].is_symbol('('));
-    let is_from_session =
-        |name: &(String, String)| name.0 != ddl.schema.to_lowercase() && !written.contains(name);
-    let is_table = |name: &(String, String)| {
-        !stored
-            .windows(2)
-            .any(|w| w[0].is_word("as") && name_of(&w[1]).is_some_and(|alias| alias.to_lowercase() == name.0))
-    };
-    let names_view_database =
-        words.iter().skip_while(|word| !word.is_word("view")).nth(2).is_some_and(|word| word.is_symbol('.'));
-    let uses_session = names_view_database
-        && sources
-            .flat_map(|w| qualified_names(&w[1..]))
-            .any(|name| is_from_session(&name) && is_table(&name));
+    let uses_session = takes_database_from_session(words, view);
     let uses_mode = words.iter().any(|word| word.kind == TokenKind::Text && word.text.starts_with('"'))
         || words.windows(2).any(|pair| pair[0].is_symbol('|') && pair[1].is_symbol('|'));
     if !uses_session && !uses_mode {
