@@ -3,7 +3,8 @@
 -- needs: 6.5
 -- expect: the destination has the same rows as the source when both are read in UTC, or a warning that names the column
 -- source: https://github.com/github/gh-ost/issues/247 https://github.com/pingcap/tidb-binlog/issues/839
-DROP DATABASE IF EXISTS case15;
+-- may-doubt: case15.shift
+-- check: SELECT GROUP_CONCAT(DATE_FORMAT(began, '%H%i') ORDER BY id) = '1100,1000,0130,0200' FROM case15.shift
 CREATE DATABASE case15;
 USE case15;
 SET time_zone = 'Europe/Berlin';

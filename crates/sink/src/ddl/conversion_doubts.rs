@@ -12,7 +12,8 @@ use super::table_diff::TableDiff;
 /// Types that are converted by the same rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Family {
-    Integer,
+    Signed,
+    Unsigned,
     Decimal,
     Float,
     Double,
@@ -33,7 +34,8 @@ enum Family {
 impl Family {
     fn of(ty: &ColumnType) -> Self {
         match ty.tp {
-            _ if ty.is_integer() => Family::Integer,
+            _ if ty.is_integer() && ty.is_unsigned() => Family::Unsigned,
+            _ if ty.is_integer() => Family::Signed,
             _ if ty.is_text() => Family::Text,
             _ if ty.is_bytes() => Family::Bytes,
             tp::NEW_DECIMAL => Family::Decimal,
@@ -55,10 +57,23 @@ impl Family {
     /// The families to which MySQL and MariaDB convert this one as TiDB does, with the steps of [`super::conversion`].
     fn equal_targets(self) -> &'static [Family] {
         use Family::*;
-        &[
-            Integer, Decimal, Float, Double, Text, Bytes, Enum, Set, Bit, Year, Date, DateTime, Timestamp,
-            Time, Json,
-        ]
+        match self {
+            Signed | Unsigned => &[Signed, Unsigned, Decimal, Float, Double, Text, Bytes, Bit, Json],
+            Decimal => &[Signed, Unsigned, Decimal, Float, Double, Text, Bytes],
+            Float => &[Decimal, Float, Double],
+            Double => &[Signed, Decimal, Float, Double],
+            Text => &[Signed, Decimal, Float, Double, Text, Bytes, Enum, Date, DateTime, Timestamp],
+            Enum => &[Signed, Unsigned, Decimal, Float, Double, Text, Bytes, Enum, Bit, Year],
+            Year => &[
+                Signed, Unsigned, Decimal, Float, Double, Text, Bytes, Date, DateTime, Timestamp, Time, Json,
+            ],
+            Date => &[Signed, Unsigned, Decimal, Float, Double, Text, Bytes, DateTime, Timestamp, Time, Json],
+            DateTime => &[Signed, Decimal, Float, Double, Text, Bytes, Date, DateTime, Time, Json],
+            Timestamp => {
+                &[Signed, Unsigned, Decimal, Float, Double, Text, Bytes, Year, Date, DateTime, Time, Json]
+            }
+            Bytes | Set | Bit | Time | Json | Other => &[],
+        }
     }
 }
 
@@ -82,6 +97,10 @@ fn is_equal(old: &Column, new: &Column, destination: DbKind) -> bool {
     if old.id == new.id || new.is_generated() {
         return true;
     }
+    // Such as MEDIUMBLOB to BLOB. No server pads these.
+    if old.ty.is_bytes() && old.is_compatible_with(new) {
+        return true;
+    }
     // TiDB replaces each NULL with the time of its clock.
     let fills_nulls = new.ty.tp == tp::TIMESTAMP && new.ty.is_not_null() && !old.ty.is_not_null();
     if fills_nulls && old.ty.tp != tp::TIMESTAMP {
@@ -91,5 +110,23 @@ fn is_equal(old: &Column, new: &Column, destination: DbKind) -> bool {
         // In SQLite, the sink converts the rows itself.
         DbKind::TiDb | DbKind::Sqlite => true,
         _ => Family::of(&old.ty).equal_targets().contains(&Family::of(&new.ty)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_rewrite_that_is_not_listed_is_in_doubt() {
+        let column = |id, ty| Column { id, ty, ..Column::default() };
+        let (text, number) = (column(1, ColumnType::varchar(9)), column(2, ColumnType::double()));
+        assert!(is_equal(&text, &number, DbKind::MySql));
+        assert!(!is_equal(&number, &text, DbKind::MySql) && !is_equal(&number, &text, DbKind::MariaDb));
+        assert!(is_equal(&number, &text, DbKind::TiDb));
+        let time = |id| column(id, ColumnType { tp: tp::DURATION, ..ColumnType::default() });
+        assert!(is_equal(&time(1), &time(1), DbKind::MySql) && !is_equal(&time(1), &time(2), DbKind::MySql));
+        let required = column(2, ColumnType { tp: tp::TIMESTAMP, ..ColumnType::default() }.not_null());
+        assert!(!is_equal(&text, &required, DbKind::TiDb));
     }
 }

@@ -21,13 +21,32 @@ pub(crate) fn of_all_pairs(site: &mut Site) -> Result<()> {
         let scenarios =
             targets.map(|(new, fitting)| scenario(old, new, fitting)).collect::<Result<Vec<_>>>()?;
         let verdict = oracle.judge(site, &scenarios)?;
-        eprintln!("from {}: {verdict}", old.sql);
+        eprintln!(
+            "from {}: {verdict}\n  in doubt, but equal: {}",
+            old.sql,
+            equal_in_doubt(old, &verdict).join(", ")
+        );
         total.add(verdict);
     }
-    let mut equal = total.doubted.iter().filter(|(_, differs)| !**differs).map(|(name, _)| name.as_str());
-    eprintln!("{}\nin doubt, but equal: {}", total.counts(), equal.by_ref().collect::<Vec<_>>().join(", "));
+    eprintln!("{}", total.counts());
     ensure!(total.faults.is_empty(), "{} faults", total.faults.len());
     Ok(())
+}
+
+/// The new types whose tables are in doubt, although no destination differs.
+fn equal_in_doubt(old: &Type, verdict: &Verdict) -> Vec<&'static str> {
+    let is_equal = |new: &&Type| {
+        let database = database_of(old, new);
+        let mut own = verdict.doubted.iter().filter(|(name, _)| name.contains(&database)).peekable();
+        own.peek().is_some()
+            && own.all(|(_, differs)| !differs)
+            && !verdict.faults.iter().any(|fault| fault.contains(&database))
+    };
+    TYPES.iter().filter(is_equal).map(|new| new.name).collect()
+}
+
+fn database_of(old: &Type, new: &Type) -> String {
+    format!("from_{}_to_{}_", old.name, new.name)
 }
 
 /// For each of [`TYPES`], the values of `old` that TiDB can store in it. One that it cannot would fail the whole ALTER.
@@ -63,7 +82,7 @@ async fn fitting_values(source: SqlClient, old: &Type) -> Result<Vec<Vec<&'stati
 ///
 /// The table `fitting` has the values that fit. The table `every` has all, and is converted without the strict mode.
 fn scenario(old: &Type, new: &Type, fitting: &[&str]) -> Result<Scenario> {
-    let database = format!("from_{}_to_{}_", old.name, new.name);
+    let database = database_of(old, new);
     let mut lines =
         vec!["-- into: mysql".to_owned(), format!("CREATE DATABASE {database}"), format!("USE {database}")];
     let mut tables = vec![("fitting", fitting, "DEFAULT")];

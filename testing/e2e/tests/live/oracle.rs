@@ -285,6 +285,11 @@ impl<'a> Case<'a> {
                 None => verdict.equal += 1,
             }
         }
+        for scenario in self.running() {
+            verdict
+                .faults
+                .extend(scenario.run_checks(&self.client).err().map(|error| format!("{place}: {error:#}")));
+        }
         let allowed: BTreeSet<String> = self.scenarios.iter().flat_map(Scenario::allowed_doubts).collect();
         for (name, why) in
             self.doubted.iter().filter(|(name, _)| !allowed.contains(*name) && !self.has_stopped(name))

@@ -83,6 +83,8 @@ async fn execute(mut connection: MySqlConnection, sql: String) -> Result<(MySqlC
     match result.with_context(|| format!("no answer to {sql}"))? {
         Ok(_) => Ok((connection, Ok(()))),
         Err(error @ sqlx::Error::Database(_)) => Ok((connection, Err(error.to_string()))),
+        // TiDB puts a value into its message, also one that is no UTF-8.
+        Err(sqlx::Error::Protocol(why)) if why.starts_with("invalid utf-8") => Ok((connection, Err(why))),
         Err(error) => Err(error).context(sql),
     }
 }

@@ -197,6 +197,14 @@ impl DdlRun {
                 tracing::warn!(location = %statement.location, statement = statement.sql, %error, "skipped a DDL that is already done");
                 return Ok(false);
             }
+            // Without its strict mode, TiDB converts values that MySQL refuses in any mode.
+            if code_in(&INVALID_JSON) && self.has_table_in_doubt(connection) {
+                self.doubt(
+                    connection,
+                    "a DDL was skipped, because the destination cannot convert the values",
+                );
+                return Ok(false);
+            }
             // A table that came into the filter is created from its definition, without partitions.
             if code == Some(NOT_PARTITIONED) && self.has_table_in_doubt(connection) {
                 self.doubt(
@@ -256,6 +264,8 @@ impl DdlRun {
 const DUPLICATE_ENTRY: u32 = 1062;
 /// Error code: the table has no partitions.
 const NOT_PARTITIONED: u32 = 1505;
+/// Error codes of MySQL: a text is no JSON, or bytes cannot become JSON.
+const INVALID_JSON: [u32; 2] = [3140, 3144];
 
 /// Counts equal answers with the error 1105. TiDB uses it for passing faults, and for statements that it never accepts.
 #[derive(Debug, Default)]

@@ -84,7 +84,7 @@ const BYTES: &[&str] =
     &["''", "'a'", "'b '", "'1'", "'1.5'", "'1999'", "x'00'", "x'ff00'", "x'5c27'", "x'c3a4'"];
 
 /// No TIMESTAMP is in an hour that repeats, because TiDB's binlog has a wrong old value for those.
-pub(crate) const TYPES: [Type; 21] = [
+pub(crate) const TYPES: [Type; 24] = [
     Type { name: "tiny", sql: "TINYINT", values: &["0", "1", "2", "3", "-1", "69", "70", "127", "-128"] },
     Type {
         name: "big",
@@ -159,6 +159,7 @@ pub(crate) const TYPES: [Type; 21] = [
     Type { name: "varchar", sql: "VARCHAR(64)", values: LONG_TEXTS },
     Type { name: "text", sql: "TEXT", values: LONG_TEXTS },
     Type { name: "binary", sql: "BINARY(4)", values: BYTES },
+    Type { name: "varbinary", sql: "VARBINARY(3)", values: BYTES },
     Type { name: "blob", sql: "BLOB", values: BYTES },
     Type {
         name: "enum",
@@ -192,6 +193,12 @@ pub(crate) const TYPES: [Type; 21] = [
             "'0000-00-00 00:00:00'",
         ],
     },
+    Type {
+        name: "seconds",
+        sql: "DATETIME",
+        values: &["'1000-01-01 00:00:00'", "'2020-02-29 12:34:56'", "'0000-00-00 00:00:00'"],
+    },
+    Type { name: "members", sql: "ENUM('a','1999','b')", values: &["'a'", "'b'", "2", "'invalid'"] },
     Type {
         name: "timestamp",
         sql: "TIMESTAMP",
