@@ -89,7 +89,8 @@ pub(crate) fn copy(from: &Path, to: &Path) {
     for file in std::fs::read_dir(from).unwrap() {
         let file = file.unwrap();
         let name = file.file_name().into_string().unwrap();
-        if !["LOCK", "LOG", "OPTIONS", "IDENTITY"].iter().any(|other| name.starts_with(other)) {
+        if !["LOCK", ".writer.lock", "LOG", "OPTIONS", "IDENTITY"].iter().any(|other| name.starts_with(other))
+        {
             std::fs::copy(file.path(), to.join(name)).unwrap();
         }
     }
