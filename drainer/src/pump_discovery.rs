@@ -52,7 +52,6 @@ pub(crate) async fn run(
             // The sender of the request may have given up.
             let _ = reply.send(result);
         }
-        update_position_metrics(&context);
         warn_unreachable_pump(&context, &mut warned_at);
     }
 }
@@ -121,12 +120,4 @@ fn warn_unreachable_pump(context: &Context, warned_at: &mut Option<Instant>) {
         why = slowest.activity,
         "a pump does not answer, so replication waits for it. Start it again. If its data is lost, set its state to offline (binlogctl -cmd update-pump -state offline); the binlogs that only it had are then missing"
     );
-}
-
-fn update_position_metrics(context: &Context) {
-    let Some(status) = context.stream_status() else { return };
-    for member in status.members() {
-        let physical = member.complete_through.ts().physical();
-        context.metrics.pump_position.with_label_values(&[member.id.as_str()]).set(physical as f64);
-    }
 }

@@ -76,6 +76,10 @@ pub(crate) fn current(context: &Context) -> Report {
 
 /// All metrics in Prometheus' text format.
 pub(crate) fn metrics_text(context: &Context) -> String {
+    for pump in context.stream_status().map(|status| status.members()).unwrap_or_default() {
+        let millis = pump.complete_through.ts().physical();
+        context.metrics.pump_position.with_label_values(&[pump.id.as_str()]).set(millis as f64);
+    }
     let for_alerts = current(context).metrics().unwrap_or_else(|error| format!("# {error}\n"));
     context.metrics.text() + for_alerts.as_str()
 }
