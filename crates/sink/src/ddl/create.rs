@@ -8,6 +8,7 @@ use super::column::{DefaultFor, column_definition};
 use super::dialect::Dialect;
 use super::hidden_key;
 use super::innodb_limits::{Adjustments, prefix_lengths};
+use super::partition::partition_clause;
 use super::supported_parts::{supported_indexes, visible_columns};
 use crate::warn_once::WarnOnce;
 
@@ -16,11 +17,13 @@ pub(super) fn describe_table(table: &TableRef) -> String {
     format!("table `{}`.`{}`", table.schema, table.table.name)
 }
 
-/// Writes the CREATE TABLE statement. Omits partitions. Also omits foreign keys, because the source has already checked
-/// them.
+/// Writes the CREATE TABLE statement. Omits foreign keys, because the source has already checked them.
+///
+/// Only a TiDB gets the partitions and the kind of the primary key. It runs the text of later DDLs, which depend on both.
 pub(super) fn create_table(dialect: &Dialect, table: &TableRef, warnings: &mut WarnOnce) -> String {
     let label = describe_table(table);
-    if table.table.partitioned {
+    let partitions = dialect.is_tidb().then(|| partition_clause(&table.table)).flatten();
+    if table.table.partitioned && partitions.is_none() {
         warnings.report(format!("{label}: it is created without partitions"));
     }
     let (name, table) = (mysql_table(&table.schema, &table.table.name), &*table.table);
@@ -29,14 +32,24 @@ pub(super) fn create_table(dialect: &Dialect, table: &TableRef, warnings: &mut W
         let fit = Adjustments::new(dialect, table, column);
         lines.push(column_definition(dialect, column, &label, fit, DefaultFor::NewRows, warnings));
     }
-    lines.extend(
-        supported_indexes(table, &label, warnings).map(|index| index_definition(dialect, table, index)),
-    );
+    for index in supported_indexes(table, &label, warnings) {
+        let mut line = index_definition(dialect, table, index);
+        if index.primary && dialect.is_tidb() {
+            let kind =
+                if table.pk_is_handle || table.is_common_handle { "CLUSTERED" } else { "NONCLUSTERED" };
+            line += &format!(" /*T![clustered_index] {kind} */");
+        }
+        lines.push(line);
+    }
     if hidden_key::is_needed(dialect, table) {
         lines.extend(hidden_key::create_clauses());
     }
     let options = table_options(dialect, table, &label, warnings);
-    format!("CREATE TABLE IF NOT EXISTS {name} ({}){options}", lines.join(", "))
+    format!(
+        "CREATE TABLE IF NOT EXISTS {name} ({}){options}{}",
+        lines.join(", "),
+        partitions.unwrap_or_default()
+    )
 }
 
 /// Writes `` UNIQUE KEY `u` (`a`,`b`(5)) ``.

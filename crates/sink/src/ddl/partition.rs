@@ -7,88 +7,17 @@
 //! - HASH
 //! - KEY over integers, decimals and times. TiDB hashes other types in a form that SQL cannot compute.
 
+mod definition;
+
 use binlog_catalog::sql::{Token, tokens};
 use binlog_catalog::{Column, Table, TableRef, tp};
 use binlog_database::names::{backtick, double_quote, mysql_table, sqlite_table_name};
-use serde::Deserialize;
 
+use self::definition::{HASH, KEY, LIST, MAXVALUE, PartitionDefinition, PartitionInfo, RANGE};
+pub(crate) use self::definition::{PartitionText, partition_clause};
 use super::sqlite::is_wide_number;
 use super::supported_parts::visible_columns;
 use crate::sql::names::TableName;
-
-/// A name in the JSON of a table definition, which TiDB writes.
-#[derive(Deserialize)]
-struct TiDbName {
-    #[serde(rename = "O")]
-    original: String,
-}
-
-#[derive(Deserialize)]
-struct PartitionDefinition {
-    id: i64,
-    name: TiDbName,
-    #[serde(default)]
-    less_than: Option<Vec<String>>,
-    #[serde(default)]
-    in_values: Option<Vec<Vec<String>>>,
-}
-
-#[derive(Deserialize)]
-struct PartitionInfo {
-    #[serde(rename = "type")]
-    kind: u8,
-    #[serde(default)]
-    expr: String,
-    #[serde(default)]
-    columns: Option<Vec<TiDbName>>,
-    #[serde(default)]
-    definitions: Option<Vec<PartitionDefinition>>,
-    /// Number of partitions, for HASH and KEY.
-    #[serde(default)]
-    num: u64,
-}
-
-#[derive(Deserialize)]
-struct TableJson {
-    partition: Option<PartitionInfo>,
-}
-
-// Values of `PartitionInfo::kind`.
-const RANGE: u8 = 1;
-const HASH: u8 = 2;
-const LIST: u8 = 3;
-const KEY: u8 = 4;
-/// The bound of a RANGE partition without an upper limit.
-const MAXVALUE: &str = "MAXVALUE";
-
-/// The definition of one partition, as SQL.
-#[derive(Debug)]
-pub(crate) struct PartitionText {
-    pub(crate) id: i64,
-    pub(crate) name: String,
-    /// What the table is partitioned by. Empty if that is a list of columns.
-    pub(crate) expression: String,
-    /// Its bounds or its listed values, with commas between them.
-    pub(crate) values: String,
-}
-
-impl PartitionText {
-    pub(crate) fn of(table: &Table) -> Vec<Self> {
-        let Some(info) = PartitionInfo::of(table).filter(|_| table.partitioned) else { return Vec::new() };
-        let text = |definition: &PartitionDefinition| {
-            let listed = definition.in_values.iter().flatten().flatten();
-            let values: Vec<&str> =
-                definition.less_than.iter().flatten().chain(listed).map(String::as_str).collect();
-            PartitionText {
-                id: definition.id,
-                name: definition.name.original.clone(),
-                expression: info.expr.clone(),
-                values: values.join(","),
-            }
-        };
-        info.definitions().iter().map(text).collect()
-    }
-}
 
 /// The values of one or more LIST partitions.
 #[derive(Default)]
@@ -116,14 +45,6 @@ impl ListValues {
 }
 
 impl PartitionInfo {
-    fn of(table: &Table) -> Option<Self> {
-        serde_json::from_slice::<TableJson>(&table.json).ok()?.partition
-    }
-
-    fn definitions(&self) -> &[PartitionDefinition] {
-        self.definitions.as_deref().unwrap_or_default()
-    }
-
     /// Returns the partitioning column or expression.
     fn partition_expression(&self, sqlite: bool) -> Option<String> {
         let quote = if sqlite { double_quote } else { backtick };

@@ -54,13 +54,6 @@ fn plan_one(
         && !(dialect.expects_repairs && creates_without_text(ddl))
     {
         planner.plan_original_text();
-        // The destination may have the table under its old name, from a backup. Otherwise it gets an empty one.
-        if let ([SchemaChange::CreateTable(table)], job_type::RENAME_TABLE) =
-            (ddl.changes.as_slice(), ddl.job_type)
-        {
-            planner.statements.iter_mut().for_each(|rename| rename.may_lack_its_table = true);
-            planner.create_table(table);
-        }
         return Ok(planner.statements);
     }
     let mut renames: Vec<(&TableRef, &TableRef)> = Vec::new();
@@ -83,7 +76,7 @@ fn needs_original_text(changes: &[SchemaChange]) -> bool {
 }
 
 /// Whether the DDL creates a table, but has no CREATE statement. The table filter makes such a DDL of a rename.
-fn creates_without_text(ddl: &Ddl) -> bool {
+pub(super) fn creates_without_text(ddl: &Ddl) -> bool {
     matches!(ddl.job_type, job_type::RENAME_TABLE | job_type::RENAME_TABLES)
 }
 
@@ -143,7 +136,7 @@ impl Planner<'_> {
             required_table: None,
             time_zone: None,
             sql_modes: Vec::new(),
-            may_lack_its_table: false,
+            fallback: Vec::new(),
             sqlite_copy: None,
             primary_key: None,
         }

@@ -17,8 +17,8 @@ pub(crate) struct DdlStatement {
     pub(crate) skip_if_refused: bool,
     /// If the server refuses the statement, the view at `location` is in doubt.
     pub(crate) creates_view: bool,
-    /// A server may answer that the table does not exist. Then nothing is to do.
-    pub(crate) may_lack_its_table: bool,
+    /// Run these instead if the server lacks a table that the statement names.
+    pub(crate) fallback: Vec<DdlStatement>,
     /// If this table does not exist, skip the statement. The name has the format of `sqlite_table_name`.
     pub(crate) required_table: Option<String>,
     /// Time zone that the session needs for this statement. `None`: UTC.

@@ -14,12 +14,13 @@ use binlog_catalog::{Column, Ddl, SchemaChange, TableKind, TableRef, tp};
 use binlog_database::names::mysql_table;
 use binlog_types::Zone;
 
-use super::create::describe_table;
+use super::create::{create_table, describe_table};
 use super::dropped_indexes::without_missing_index_drops;
-use super::planner::Planner;
+use super::planner::{Planner, creates_without_text};
 use super::sql_modes;
 use super::statement::DdlStatement;
 use super::zoned_columns::{as_plain_columns, is_zoned, plain_warning};
+use crate::warn_once::WarnOnce;
 
 /// TiDB's job type for `SET TIFLASH REPLICA`. The sink skips it if the destination has too few TiFlash nodes.
 const SET_TIFLASH_REPLICA: u8 = 30;
@@ -47,8 +48,27 @@ impl Planner<'_> {
             sql_modes: sql_modes::of(ddl),
             skip_if_refused: ddl.job_type == SET_TIFLASH_REPLICA,
             creates_view: view.is_some(),
+            fallback: self.creations_from_definitions(),
             ..statement
         });
+    }
+
+    /// The text of `CREATE TABLE … LIKE`, and of a rename into the filter, names another table. If the filter excludes that
+    /// one, the destination has it only from a backup. These statements create the new tables without it.
+    fn creations_from_definitions(&self) -> Vec<DdlStatement> {
+        // In `CREATE GLOBAL TEMPORARY TABLE IF NOT EXISTS d.t (LIKE`, it is the twelfth token.
+        let has_like = tokens(&self.ddl.query).take(12).any(|word| word.is_word("like"));
+        if !has_like && !creates_without_text(self.ddl) {
+            return Vec::new();
+        }
+        let creation = |change: &SchemaChange| match change {
+            SchemaChange::CreateTable(table) if table.table.kind == TableKind::Table => {
+                let sql = create_table(self.dialect, table, &mut WarnOnce::silent());
+                Some(self.new_statement(&table.schema, &table.table.name, sql))
+            }
+            _ => None,
+        };
+        self.ddl.changes.iter().filter_map(creation).collect()
     }
 
     fn with_plain_zoned_columns(&mut self, text: &str, table: &TableRef) -> String {
@@ -191,7 +211,6 @@ mod tests {
     use crate::ddl::dialect::Dialect;
     use crate::ddl::plan;
     use crate::ddl::recycle_bin::BinContents;
-    use crate::warn_once::WarnOnce;
     use binlog_database::DbKind;
 
     fn planned(job_type: u8, query: &str, changes: Vec<SchemaChange>) -> Vec<DdlStatement> {
@@ -273,6 +292,25 @@ mod tests {
         assert!(texts[2].starts_with("CREATE TABLE IF NOT EXISTS `d`.`c` (`id` INT"), "{texts:?}");
         assert_eq!(statements[2].time_zone, None, "its literals are ours");
         assert_eq!(planned(CREATE_TABLES, "", changes[..1].to_vec()).len(), 1);
+    }
+
+    #[test]
+    fn a_text_that_needs_another_table_falls_back_to_the_definition() {
+        use binlog_catalog::meta::job_type::{CREATE_TABLE, RENAME_TABLE};
+        let fallback = |kind, text| {
+            let change = SchemaChange::CreateTable(table("t", "CURRENT_TIMESTAMP"));
+            planned(kind, text, vec![change]).remove(0).fallback
+        };
+        for (kind, text) in [(CREATE_TABLE, "CREATE TABLE t LIKE x"), (RENAME_TABLE, "RENAME TABLE x TO t")] {
+            let create = fallback(kind, text).remove(0);
+            assert!(create.sql.starts_with("CREATE TABLE IF NOT EXISTS `d`.`t` (`id` INT"), "{create:?}");
+            assert!(
+                create.sql.contains("PRIMARY KEY (`id`) /*T![clustered_index] CLUSTERED */"),
+                "{create:?}"
+            );
+            assert_eq!(create.time_zone, None, "the definition has its times in UTC");
+        }
+        assert_eq!(fallback(CREATE_TABLE, "CREATE TABLE t (id INT)"), []);
     }
 
     #[test]

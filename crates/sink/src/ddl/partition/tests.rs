@@ -96,3 +96,25 @@ fn rows_of_a_default_hash_or_key_partition() {
     assert_eq!((rows(&key("a"), true), rows(&key("b"), false)), (None, None));
     assert_eq!(rows(r#""type":3,"expr":"`a`""#, false).unwrap(), "((`a`) NOT IN (1) OR (`a`) IS NULL)");
 }
+
+#[test]
+fn the_clause_has_each_partition_by_its_name() {
+    for (partition, expected) in [
+        (
+            r#""type":1,"expr":"YEAR(`d`)","definitions":[{"id":1,"name":{"O":"P"},"less_than":["MAXVALUE"]}]"#,
+            " PARTITION BY RANGE (YEAR(`d`)) (PARTITION `P` VALUES LESS THAN (MAXVALUE))",
+        ),
+        (
+            r#""type":3,"columns":[{"O":"a"},{"O":"b"}],"definitions":[{"id":1,"name":{"O":"p"},"in_values":[["1","'x'"],["2","NULL"]]}]"#,
+            " PARTITION BY LIST COLUMNS (`a`,`b`) (PARTITION `p` VALUES IN ((1,'x'),(2,NULL)))",
+        ),
+        (
+            r#""type":2,"expr":"`k`","definitions":[{"id":1,"name":{"O":"even"}},{"id":2,"name":{"O":"odd"}}]"#,
+            " PARTITION BY HASH (`k`) (PARTITION `even`, PARTITION `odd`)",
+        ),
+    ] {
+        let json = format!(r#"{{"partition":{{{partition}}}}}"#);
+        let table = Table { partitioned: true, json: json.into(), ..Table::default() };
+        assert_eq!(partition_clause(&table).unwrap(), expected);
+    }
+}

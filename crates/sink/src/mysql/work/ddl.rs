@@ -191,8 +191,17 @@ impl DdlRun {
                 connection.doubts.add_at(&statement.location, DoubtCause::View, reason);
                 return Ok(false);
             }
-            let may_have_nothing_to_do =
-                unsure || statement.required_table.is_some() || statement.may_lack_its_table;
+            if code_in(&MISSING_OBJECT) && !statement.fallback.is_empty() {
+                tracing::warn!(location = %statement.location, statement = statement.sql, %error, "creating a table from its definition, without constraints, expression indexes and TiDB's table options");
+                // The next session has none of this statement's settings.
+                connection.close_session().await;
+                let mut have_all_run = true;
+                for creation in &statement.fallback {
+                    have_all_run &= Box::pin(self.run_statement(connection, creation, unsure)).await?;
+                }
+                return Ok(have_all_run);
+            }
+            let may_have_nothing_to_do = unsure || statement.required_table.is_some();
             if code_in(&ALREADY_DONE) || (may_have_nothing_to_do && code_in(&MISSING_OBJECT)) {
                 tracing::warn!(location = %statement.location, statement = statement.sql, %error, "skipped a DDL that is already done");
                 return Ok(false);
@@ -202,14 +211,6 @@ impl DdlRun {
                 self.doubt(
                     connection,
                     "a DDL was skipped, because the destination cannot convert the values",
-                );
-                return Ok(false);
-            }
-            // A table that came into the filter is created from its definition, without partitions.
-            if code == Some(NOT_PARTITIONED) && self.has_table_in_doubt(connection) {
-                self.doubt(
-                    connection,
-                    "a DDL on partitions was skipped, because the destination's table has none",
                 );
                 return Ok(false);
             }
@@ -262,8 +263,6 @@ impl DdlRun {
 
 /// Error code: a row has the unique value of another one.
 const DUPLICATE_ENTRY: u32 = 1062;
-/// Error code: the table has no partitions.
-const NOT_PARTITIONED: u32 = 1505;
 /// Error codes of MySQL: a text is no JSON, or bytes cannot become JSON.
 const INVALID_JSON: [u32; 2] = [3140, 3144];
 
