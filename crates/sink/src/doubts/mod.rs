@@ -64,15 +64,13 @@ impl Doubts {
         if found == expected {
             return Ok(());
         }
-        if self.expects_repairs() {
+        // The doubt that explains the missing row may have ended, so this adds one of its own.
+        if self.expects_repairs() || self.may_lack_rows(&location.schema, &location.table) {
             self.add_at(
                 location,
                 DoubtCause::MissingRows,
                 format!("the destination lacks a row to {action}"),
             );
-            return Ok(());
-        }
-        if self.may_lack_rows(&location.schema, &location.table) {
             return Ok(());
         }
         let (location, statement) = (location.clone(), binlog_database::shorten_sql(sql));

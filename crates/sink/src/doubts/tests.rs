@@ -192,3 +192,13 @@ fn a_row_may_be_missing_in_a_table_whose_values_are_in_doubt() {
     doubts.expect(&Ddl { job_type: job_type::RENAME_TABLE, ..into_filter });
     finds_no_row(&doubts, "c").unwrap();
 }
+
+#[test]
+fn a_missing_row_makes_a_new_doubt_after_misplaced_rows_were_trusted() {
+    let doubts = Doubts::default();
+    doubts.add_misplaced_rows(&table(1, "a"), CommitTs::new(10));
+    assert!(doubts.trust("d.a"));
+    let location = ErrorLocation { schema: "d".into(), table: "a".to_owned(), commit_ts: CommitTs::new(30) };
+    doubts.check_copies(&location, "delete", (1, 0), "DELETE").unwrap();
+    assert_eq!(names(&doubts), ["d.a"]);
+}

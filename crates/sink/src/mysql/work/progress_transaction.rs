@@ -188,6 +188,9 @@ impl TxnPart {
                 {
                     result = connection.execute_in_transaction(&sql).await;
                 }
+                if let Some(sql) = without_unplaced_rows(connection, &statement.location, sql, &result) {
+                    result = connection.execute_in_transaction(&sql).await;
+                }
                 result.map_err(RowError::sql(&statement.location, &statement.sql))?;
                 connection.doubt_changed_value(&statement.location).await;
             }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use binlog_catalog::sql::tokens;
 use binlog_database::error_class::server_code;
-use binlog_types::CommitTs;
+use binlog_types::{CommitTs, DoubtCause};
 
 use crate::mysql::session::sink_connection::Connection;
 use crate::{Error, ErrorLocation};
@@ -94,6 +94,8 @@ pub(crate) fn without_unplaced_rows<T>(
     if !has_no_partition || !connection.doubts.may_lack_rows(&location.schema, &location.table) {
         return None;
     }
+    let reason = "the destination has no partition for a row".to_owned();
+    connection.doubts.add_at(location, DoubtCause::MissingRows, reason);
     let verb = tokens(sql).next()?;
     let (comment, rest) = (sql.get(..verb.start)?, sql.get(verb.end()..)?);
     let inserts = verb.is_word("insert") || verb.is_word("replace");
