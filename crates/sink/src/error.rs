@@ -239,6 +239,12 @@ impl Error {
         self.statement_error().and_then(server_code).is_some_and(|code| matches!(code, 1062 | 1586))
     }
 
+    /// Whether a TiDB has rolled a transaction back, because a key was not where it expected it:
+    /// <https://docs.pingcap.com/tidb/stable/troubleshoot-data-inconsistency-errors/#error-8141>.
+    pub(crate) fn is_failed_assertion(&self) -> bool {
+        self.statement_error().and_then(server_code) == Some(8141)
+    }
+
     fn statement_error(&self) -> Option<&sqlx::Error> {
         match self {
             Error::Database(error) => Some(error.cause()),

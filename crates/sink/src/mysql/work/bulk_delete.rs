@@ -90,7 +90,7 @@ pub(crate) struct BulkDelete {
     prefilter: String,
     rows: Vec<RowToDelete>,
     /// Location of the last row.
-    location: ErrorLocation,
+    pub(crate) location: ErrorLocation,
 }
 
 impl BulkDelete {

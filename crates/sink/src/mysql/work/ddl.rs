@@ -40,7 +40,7 @@ pub(crate) struct DdlRun {
 
 impl DdlRun {
     pub(crate) async fn run(
-        self,
+        &self,
         connection: &mut Connection,
         sink_tables: Option<&SinkTables>,
     ) -> Result<(), Error> {

@@ -1,12 +1,14 @@
 //! The work that the sink gives to its connections.
 
-use crate::Error;
+use binlog_types::DoubtCause;
+
 use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::tables::sink_tables::SinkTables;
 use crate::mysql::work::ddl::DdlRun;
-use crate::mysql::work::progress_transaction::ProgressTransaction;
+use crate::mysql::work::progress_transaction::{ProgressTransaction, TxnPart};
 use crate::mysql::work::row_statement::{RowStatement, SingleRowStatement};
 use crate::schedule::Claim;
+use crate::{Error, ErrorLocation};
 
 /// A job with the tables or rows that it changes.
 pub(crate) type PlannedJob = (Job, Claim);
@@ -28,6 +30,58 @@ pub(crate) enum Job {
 impl Job {
     pub(crate) async fn run(
         self,
+        connection: &mut Connection,
+        sink_tables: Option<&SinkTables>,
+    ) -> Result<(), Error> {
+        match self.run_once(connection, sink_tables).await {
+            Err(error) if error.is_failed_assertion() => {
+                Box::pin(self.run_despite_misplaced_rows(connection, sink_tables, error)).await
+            }
+            result => result,
+        }
+    }
+
+    /// TiDB removes a row from the partition where its values belong. If an exchange without validation has put the row
+    /// into another one, TiDB's assertion fails. That must not stop the other tables, so this runs the job without
+    /// assertions. If no doubt explains the `failure`, the destination may be corrupt, and the job fails.
+    async fn run_despite_misplaced_rows(
+        &self,
+        connection: &mut Connection,
+        sink_tables: Option<&SinkTables>,
+        failure: Error,
+    ) -> Result<(), Error> {
+        let mut tables = self.written_tables();
+        tables.retain(|table| connection.doubts.may_lack_rows(&table.schema, &table.table));
+        if tables.is_empty() {
+            return Err(failure);
+        }
+        for table in &tables {
+            let reason = "the destination has not found a row in the partition where its values belong";
+            connection.doubts.add_at(table, DoubtCause::MisplacedRows, reason.to_owned());
+        }
+        let turned_off = connection.execute("SET SESSION tidb_txn_assertion_level = 'OFF'").await;
+        turned_off.map_err(Error::cannot("turn TiDB's assertions off"))?;
+        let result = self.run_once(connection, sink_tables).await;
+        connection.close_session().await;
+        result
+    }
+
+    /// The tables in which the job writes rows. A table may appear several times.
+    fn written_tables(&self) -> Vec<ErrorLocation> {
+        match self {
+            Job::Fence | Job::Ddl(_) => Vec::new(),
+            Job::Rows(statement) => vec![statement.location.clone()],
+            Job::SingleRows(statements) => {
+                statements.iter().map(|statement| statement.location.clone()).collect()
+            }
+            Job::ProgressTransaction(transaction) => {
+                transaction.parts.iter().map(TxnPart::location).collect()
+            }
+        }
+    }
+
+    async fn run_once(
+        &self,
         connection: &mut Connection,
         sink_tables: Option<&SinkTables>,
     ) -> Result<(), Error> {

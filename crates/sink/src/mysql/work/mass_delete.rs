@@ -11,6 +11,7 @@ use sqlx::Row as _;
 
 use super::bulk_delete::{MAX_ROWS, prefilter};
 use super::row_statement::{Limits, RowError};
+use crate::ErrorLocation;
 use crate::dml::copy_counts::CopyCount;
 use crate::mysql::session::sink_connection::Connection;
 use crate::sql::fingerprints::Fingerprints;
@@ -59,7 +60,7 @@ impl MassDelete {
     /// Must run in a transaction. Returns what is left to do, deletes first.
     pub(crate) async fn run(&self, connection: &mut Connection) -> Result<Vec<CopyCount<'_>>, RowError> {
         let layout = &self.layout;
-        let location = layout.location_at(self.rows.last().map_or(CommitTs::ZERO, |row| row.2));
+        let location = self.location();
         let sql = self.fingerprints.count_query();
         let result = connection.fetch_long(&sql).await.and_then(|rows| {
             let pairs = rows
@@ -95,5 +96,10 @@ impl MassDelete {
         }
         rest.sort_by_key(|count| count.difference > 0);
         Ok(rest)
+    }
+
+    /// The location of the last row.
+    pub(crate) fn location(&self) -> ErrorLocation {
+        self.layout.location_at(self.rows.last().map_or(CommitTs::ZERO, |row| row.2))
     }
 }

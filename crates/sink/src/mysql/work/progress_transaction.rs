@@ -65,7 +65,7 @@ pub(crate) struct ProgressTransaction {
 
 impl ProgressTransaction {
     pub(crate) async fn run(
-        self,
+        &self,
         connection: &mut Connection,
         sink_tables: Option<&SinkTables>,
     ) -> Result<(), Error> {
@@ -99,7 +99,7 @@ impl ProgressTransaction {
                         return Ok(());
                     }
                     None if classify(&source) == ErrorClass::ConnectionLost => {
-                        return Err(Error::OutcomeUnknown { location: self.location, source });
+                        return Err(Error::OutcomeUnknown { location: self.location.clone(), source });
                     }
                     Some(_) | None => {}
                 }
@@ -151,6 +151,17 @@ impl ProgressTransaction {
 }
 
 impl TxnPart {
+    /// The table that the part changes, with the commit_ts of one of its rows.
+    pub(crate) fn location(&self) -> ErrorLocation {
+        match self {
+            TxnPart::Sql { location, .. } | TxnPart::Unsure { location, .. } => location.clone(),
+            TxnPart::Insert(statement) => statement.location.clone(),
+            TxnPart::SingleRow(statement) => statement.location.clone(),
+            TxnPart::BulkDelete(bulk) => bulk.location.clone(),
+            TxnPart::MassDelete(mass) => mass.location(),
+        }
+    }
+
     /// Runs the part in the open transaction.
     async fn run(&self, connection: &mut Connection, overwrite_duplicates: bool) -> Result<(), RowError> {
         match self {

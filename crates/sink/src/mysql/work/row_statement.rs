@@ -103,7 +103,7 @@ pub(crate) fn without_unplaced_rows<T>(
 }
 
 impl RowStatement {
-    pub(crate) async fn run(self, connection: &mut Connection) -> Result<(), Error> {
+    pub(crate) async fn run(&self, connection: &mut Connection) -> Result<(), Error> {
         let mut sql = Arc::clone(&self.sql);
         let mut result = connection.execute_rows(&sql).await;
         if result.as_ref().is_err_and(is_duplicate)
@@ -136,7 +136,7 @@ impl RowStatement {
 }
 
 impl SingleRowStatement {
-    pub(crate) async fn run(self, connection: &mut Connection) -> Result<(), Error> {
+    pub(crate) async fn run(&self, connection: &mut Connection) -> Result<(), Error> {
         self.apply(connection, false).await.map_err(RowError::into_error)
     }
 
