@@ -124,6 +124,16 @@ fn only_a_row_in_the_dropped_range_during_the_job_makes_a_doubt() {
 }
 
 #[test]
+fn a_reader_that_starts_during_the_job_cannot_rule_such_a_row_out() {
+    for (start, expected) in [(BEGAN, vec![]), (32, in_doubt())] {
+        let mut interpreter = during_drop_partition("`id`");
+        interpreter.move_ddls_early(CommitTs::new(start));
+        event(&mut interpreter, 49, &ddl(JOB));
+        assert_eq!(doubts(&mut interpreter), expected, "start at {start}");
+    }
+}
+
+#[test]
 fn a_row_that_no_partition_takes_any_more_is_certainly_lost() {
     let before = ranges(2, "`id`", &[(11, "100"), (12, "200")]);
     let mut interpreter = during(job_type::DROP_TABLE_PARTITION, &before, &ranges(5, "`id`", &[(11, "100")]));

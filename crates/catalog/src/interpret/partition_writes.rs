@@ -148,14 +148,20 @@ impl Interpreter {
     /// Whether a row before the DDL in the stream may have been written after the job took effect. The DDL would then
     /// delete it in a destination, although the source has it.
     fn may_have_written_new_partitions(&self, job: &Job, before: &TableRef, after: &TableRef) -> bool {
-        let Some(writes) = self.partition_writes.0.get(&after.table.id) else { return false };
-        if writes.last.raw() <= job.began_ts || !self.history.took_effect_early(job, after.table.id) {
+        let writes = self.partition_writes.0.get(&after.table.id);
+        // A reader does not know the writes before its start. They may have gone into any partition.
+        let is_during_job = |last_write: Option<CommitTs>| {
+            last_write.max(self.early.after).is_some_and(|at| at.raw() > job.began_ts)
+        };
+        if !is_during_job(writes.map(|writes| writes.last))
+            || !self.history.took_effect_early(job, after.table.id)
+        {
             return false;
         }
         let Some(partitioning) = Partitioning::new(&before.table, &after.table) else { return true };
         let kept = partition_ids(&after.table.json);
-        writes.last_by_partition.iter().any(|(id, at)| {
-            at.raw() > job.began_ts
+        partition_ids(&before.table.json).iter().any(|id| {
+            is_during_job(writes.and_then(|writes| writes.last_by_partition.get(id).copied()))
                 && !kept.contains(id)
                 && (job.job_type == job_type::TRUNCATE_TABLE_PARTITION || partitioning.has_heir(*id, &kept))
         })
