@@ -61,6 +61,8 @@ pub(crate) struct Context {
     pub(crate) budget: Budget,
     /// The time of this pump's registration. 0 until the pump has registered.
     pub(crate) registration_ts: AtomicU64,
+    /// Held while a task updates the list of the other pumps in the store.
+    pub(crate) known_pumps_turn: Arc<tokio::sync::Mutex<()>>,
     /// Cancelled when the pump stops. Streams and background tasks then end.
     pub(crate) stop: CancellationToken,
 }

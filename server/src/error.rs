@@ -141,3 +141,15 @@ impl Error {
 pub(crate) const FIRST_TSO_ACTION: &str = "fail to get tso from pd";
 /// The action of [`Error::Cluster`] when the pump cannot register, in the original's words.
 pub(crate) const REGISTER_ACTION: &str = "fail to register node to etcd";
+
+/// An error's text with all its causes. The transport's own text is only "transport error".
+pub(crate) fn with_causes(error: &dyn std::error::Error) -> String {
+    let mut text = error.to_string();
+    let mut cause = error.source();
+    while let Some(inner) = cause {
+        text.push_str(": ");
+        text.push_str(&inner.to_string());
+        cause = inner.source();
+    }
+    text
+}

@@ -179,6 +179,7 @@ async fn start_unless_shutdown(config: Config, shutdown: &CancellationToken) -> 
         counts: CallCounts::default(),
         budget,
         registration_ts: AtomicU64::new(0),
+        known_pumps_turn: Arc::default(),
         stop,
         clock,
         store,

@@ -1,19 +1,58 @@
 //! Records the names of the cluster's other pumps in the store. A program that reads only this store can then warn that
 //! the binlogs of those pumps are missing.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_cluster::{NodeKind, NodeState};
+use binlog_proto::store::HelloRequest;
+use binlog_proto::store::store_client::StoreClient;
 use binlog_types::{KnownPumps, Ts};
+use futures::future::join_all;
+use tonic::metadata::MetadataValue;
 
 use crate::context::SharedContext;
 use crate::error::Error;
+use crate::membership::node_channel::connect;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// The number of polls between two updates of the last-seen times in the store.
 const RENEW_EVERY: u32 = 30;
 /// How long the last poll may delay a stop.
 const LAST_POLL_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a new pump waits for another one to record it.
+const INTRODUCTION_TIMEOUT: Duration = Duration::from_secs(3);
+/// The gRPC metadata key of a `Hello` that asks its receiver to call [`record_now`].
+pub(crate) const NEW_PUMP_KEY: &str = "binlog-new-pump";
+
+/// Lets this new pump and the others record each other, before it takes its first binlog. Otherwise the store of a pump
+/// that is killed before its next poll would look complete.
+pub(super) async fn introduce(context: &SharedContext) {
+    record_now(context).await;
+    let mut others = context.registry.list_readable(NodeKind::Pump).await.unwrap_or_default();
+    others.retain(|pump| pump.node_id != *context.node.id() && pump.state != NodeState::Offline);
+    let greetings = others.iter().map(|pump| async move {
+        let answer = tokio::time::timeout(INTRODUCTION_TIMEOUT, greet(context, &pump.host)).await;
+        if let Err(why) = answer.unwrap_or_else(|elapsed| Err(elapsed.to_string())) {
+            tracing::debug!(pump = %pump.node_id, why, "another pump learns of this one only from the registry");
+        }
+    });
+    join_all(greetings).await;
+}
+
+async fn greet(context: &SharedContext, host: &str) -> Result<(), String> {
+    let mut client = StoreClient::new(connect(&context.settings.security, host).await?);
+    let mut hello = tonic::Request::new(HelloRequest { cluster_id: context.cluster.0 });
+    hello.metadata_mut().insert(NEW_PUMP_KEY, MetadataValue::from_static("1"));
+    client.hello(hello).await.map(drop).map_err(|status| status.message().to_owned())
+}
+
+/// Reads the registry once. If that fails, the next poll makes up for it.
+pub(crate) async fn record_now(context: &SharedContext) {
+    if let Err(error) = record_pumps(context, false).await {
+        tracing::debug!(%error, "cannot record the other pumps of the cluster");
+    }
+}
 
 /// Reads the registry every 10 seconds until the pump stops.
 pub(crate) async fn run(context: SharedContext) {
@@ -40,6 +79,7 @@ pub(crate) async fn run(context: SharedContext) {
 
 /// Returns `false` if the oracle does not answer.
 async fn record_pumps(context: &SharedContext, renews_times: bool) -> Result<bool, Error> {
+    let turn = Arc::clone(&context.known_pumps_turn).lock_owned().await;
     let nodes = context
         .registry
         .list_readable(NodeKind::Pump)
@@ -53,6 +93,8 @@ async fn record_pumps(context: &SharedContext, renews_times: bool) -> Result<boo
     let (store, history) = (context.store.clone(), context.history.clone());
     let own_id = context.node.id().clone();
     let written = tokio::task::spawn_blocking(move || {
+        // The write goes on if the caller is cancelled.
+        let _turn = turn;
         let bytes = store.get_meta(KnownPumps::STORE_KEY)?;
         let mut pumps = bytes.as_deref().and_then(KnownPumps::from_bytes).unwrap_or_default();
         let mut changed = false;

@@ -4,6 +4,7 @@ pub(crate) mod cluster_access;
 pub(crate) mod drain;
 pub(crate) mod drain_status;
 pub(crate) mod known_pumps;
+mod node_channel;
 pub(crate) mod oracle;
 pub(crate) mod registrar;
 pub(crate) mod registry_copy;

@@ -4,17 +4,17 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use backon::{ExponentialBuilder, Retryable as _};
-use binlog_cluster::{NameLease, NodeKind, NodeState, NodeStatus, grpc_client_tls};
+use binlog_cluster::{NameLease, NodeKind, NodeState, NodeStatus};
 use binlog_proto::binlog::NotifyReq;
 use binlog_proto::binlog::cistern_client::CisternClient;
 use binlog_types::{CommitTs, REGISTRATION_TS_KEY, Range, TlsConfig, Ts};
 use futures::future::join_all;
 use tokio::time::{sleep, timeout};
-use tonic::transport::Endpoint;
 
 use crate::context::SharedContext;
 use crate::error::{Error, REGISTER_ACTION};
-use crate::serving::serve;
+use crate::membership::known_pumps;
+use crate::membership::node_channel::connect;
 use crate::takeover;
 
 /// The timeout for notifying one drainer, including retries.
@@ -40,6 +40,7 @@ pub(crate) async fn register(context: &SharedContext, now: Ts) -> Result<(), Err
     if !is_known_to_drainers {
         context.node.set_state(NodeState::Paused);
         publish(context, now).await?;
+        known_pumps::introduce(context).await;
         if !notify_drainers(context).await {
             sleep(DRAINERS_POLL_INTERVAL).await;
         }
@@ -192,14 +193,7 @@ async fn notify(security: &TlsConfig, host: &str) -> Result<(), String> {
 }
 
 async fn notify_once(security: &TlsConfig, host: &str) -> Result<(), String> {
-    let error_text = |error: tonic::transport::Error| serve::with_causes(&error);
-    let mut endpoint = Endpoint::from_shared(format!("{}://{host}", security.scheme()))
-        .map_err(error_text)?
-        .connect_timeout(NOTIFY_TIMEOUT / 3);
-    if let Some(tls) = grpc_client_tls(security).map_err(|e| e.to_string())? {
-        endpoint = endpoint.tls_config(tls).map_err(error_text)?;
-    }
-    let channel = endpoint.connect().await.map_err(error_text)?;
+    let channel = connect(security, host).await?;
     CisternClient::new(channel)
         .notify(NotifyReq {})
         .await

@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::server::Connected as _;
 
 use crate::context::SharedContext;
-use crate::error::Error;
+use crate::error::{Error, with_causes};
 use crate::serving::connection_slots::{ConnectionSlot, ConnectionSlots};
 use crate::serving::request_dispatcher::RequestDispatcher;
 use crate::writing::store_writer::StoreWriter;
@@ -280,16 +280,4 @@ fn http_server() -> HttpServer {
         .auto_date_header(false)
         .max_concurrent_streams(MAX_STREAMS);
     http
-}
-
-/// An error's text with all its causes. The transport's own text is only "transport error".
-pub(crate) fn with_causes(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(inner) = cause {
-        text.push_str(": ");
-        text.push_str(&inner.to_string());
-        cause = inner.source();
-    }
-    text
 }

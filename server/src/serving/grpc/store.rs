@@ -14,6 +14,7 @@ use super::pump::Responses;
 use super::scan::ScanStream;
 use super::{reader, schema, status};
 use crate::context::SharedContext;
+use crate::membership::known_pumps;
 use crate::settings::checked::Settings;
 
 const PROTOCOL_VERSION: u32 = 1;
@@ -91,7 +92,10 @@ impl Service for StoreService {
         &self,
         request: Request<wire::HelloRequest>,
     ) -> Result<Response<wire::HelloResponse>, Status> {
-        self.check_cluster(request.into_inner().cluster_id)?;
+        self.check_cluster(request.get_ref().cluster_id)?;
+        if request.metadata().contains_key(known_pumps::NEW_PUMP_KEY) {
+            known_pumps::record_now(&self.context).await;
+        }
         let (store, lacks_tables) = (&self.context.store, !self.context.captured_tables.is_everything());
         Ok(Response::new(wire::HelloResponse {
             cluster_id: self.context.cluster.0,

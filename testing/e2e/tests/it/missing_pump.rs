@@ -10,7 +10,7 @@ use binlog_testkit::Replayer;
 async fn a_restore_from_one_of_two_directories_is_refused() -> Result<()> {
     let mut system = System::start("seed", 2)?;
     Replayer::fixture("seed", &system.hosts())?.run_all(Some(&system.cluster)).await?;
-    // The second pump has last noted the first one at its own start. The first may not know the second before it stops.
+    // The pumps have last noted each other at the start of the second one.
     let start = system.cluster.now();
     tokio::time::sleep(std::time::Duration::from_millis(20)).await;
     let range = [format!("-after-tso={start}"), format!("-stop={}", system.cluster.now())];
@@ -29,5 +29,22 @@ async fn a_restore_from_one_of_two_directories_is_refused() -> Result<()> {
     }
     let output = restore(&[0, 1])?;
     assert!(output.status.success() && String::from_utf8(output.stderr)?.contains("no gaps"));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pump_that_is_killed_just_after_another_has_joined_knows_it() -> Result<()> {
+    let mut system = System::start("seed", 1)?;
+    Replayer::fixture("seed", &system.hosts())?.run_all(Some(&system.cluster)).await?;
+    let stop = format!("-stop={}", system.cluster.now());
+    // This waits until the pump has its records.
+    assert!(system.reparo(Some("restore"), &[stop])?.status.success());
+    system.add_pump()?;
+    system.wait_for_pump_output(1, "pump is online")?;
+    system.kill_pump(0);
+    let from = format!("-from={}", system.pump_dir(0).display());
+    let output = Command::new(program("reparo")).args(["restore", &from]).output()?;
+    let error = String::from_utf8(output.stderr)?;
+    assert!(!output.status.success() && error.contains("but is not read"), "{error}");
     Ok(())
 }
