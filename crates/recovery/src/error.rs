@@ -48,7 +48,7 @@ pub enum Error {
     /// The same restore is complete, and a second run may double rows.
     #[error(
         "this restore was completed before, and a second run may double rows. Reparo cannot check all of its result: {why}. \
-         If you have emptied these tables or loaded them again since, add -restart. Otherwise, nothing is left to do"
+         If you have emptied these tables or loaded them again since, add -restart. Otherwise, -continue restores what comes after it"
     )]
     AlreadyRestored {
         /// Why rows cannot be compared.

@@ -118,6 +118,11 @@ impl LiveDataCheck {
         }))
     }
 
+    /// Expects the result of the last restore in the destination, as `-continue` does.
+    pub(crate) fn continuing(self) -> Self {
+        LiveDataCheck { continues_restore: true, ..self }
+    }
+
     pub(crate) fn add_event(&mut self, event: &Event) {
         match event {
             Event::Transaction(txn) => {

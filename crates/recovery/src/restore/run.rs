@@ -11,7 +11,7 @@ use super::destination::RestoreOutput;
 use super::foreign_keys::drop_from_copies;
 use super::next_ddl::NextDdlFinder;
 use super::range_start::RangeStart;
-use super::repetition::earlier_result;
+use super::repetition::{REPETITION_NOTE, resume_if_repeated};
 use super::settings::RestoreSettings;
 use super::state::{RestoreState, ResumePoint, continue_after};
 use crate::action_log::ActionLog;
@@ -56,14 +56,10 @@ pub async fn restore(
     }
     // Check again now that the destination is locked, because another restore may have ended there meanwhile.
     let live_check = Box::pin(LiveDataCheck::open(settings, &checked_range, in_place.as_ref())).await?;
-    if let Some(state) = state.as_mut().filter(|state| state.is_repeated(settings, &checked_range))
-        && let Some(mut summary) =
-            state.restore_table.keep_lock_during(Box::pin(earlier_result(settings, context))).await?
-    {
-        summary.notes.extend(in_place.iter().flat_map(|in_place| in_place.selection.notes.clone()));
-        summary.elapsed = started.elapsed();
-        return Ok(summary);
-    }
+    let is_repeated = match &mut state {
+        Some(state) => Box::pin(resume_if_repeated(state, settings, &checked_range, context)).await?,
+        None => false,
+    };
     let database = match state {
         Some(state) => {
             let resume_point = state.resume_point(settings, &checked_range).await?;
@@ -79,6 +75,7 @@ pub async fn restore(
     checked_range.check_and_wait(resumed_after.unwrap_or(requested.after), settings.range.allow_gaps).await?;
     let mut summary = Summary::new(&checked_range);
     summary.notes.extend(in_place.iter().flat_map(|in_place| in_place.selection.notes.clone()));
+    summary.notes.extend(is_repeated.then(|| REPETITION_NOTE.to_owned()));
     if resumed_after.is_some() {
         summary.range.after = requested.after;
     }
@@ -87,12 +84,16 @@ pub async fn restore(
     if range.is_empty() && resumed_after.is_none() {
         return Ok(summary);
     }
-    // Skip the comparison when resuming. The interrupted run may have written values that do not occur in the rest of
-    // the range.
     let mut range_start = None;
-    if let Some(live_check) = live_check.filter(|_| resumed_after.is_none() && !range.is_empty()) {
-        let check = check_destination(settings, &checked_range, live_check, context);
-        range_start = Box::pin(check).await?;
+    match live_check.filter(|_| !range.is_empty()) {
+        Some(live_check) if is_repeated => {
+            Box::pin(check_destination(settings, &checked_range, live_check.continuing(), context)).await?;
+        }
+        Some(live_check) if resumed_after.is_none() => {
+            range_start = Box::pin(check_destination(settings, &checked_range, live_check, context)).await?;
+        }
+        // An interrupted run may have written values that do not occur in the rest of the range.
+        Some(_) | None => {}
     }
     log.begin(summary.range).await;
     let mut destination = Box::pin(RestoreOutput::open(settings, database, &checked_range, context)).await?;

@@ -46,14 +46,23 @@ impl RestoreState {
         Ok(Some(RestoreState { destination, restore_table, last_restore }))
     }
 
-    /// Whether the last restore was this one, and is complete, and nothing says that it shall run again.
-    pub(crate) fn is_repeated(&self, settings: &RestoreSettings, range: &CheckedRange) -> bool {
-        let is_same = |last: &RestoreRow| {
-            last.stage == Stage::Finished
-                && last.identity == identity(settings, range)
-                && last.through == range.requested_range.through
-        };
-        self.last_restore.as_ref().is_some_and(is_same) && !settings.restart && !settings.is_newly_loaded
+    /// Where the last restore ended, if it was this one, and is complete, and nothing says that it shall run again.
+    pub(crate) fn end_of_same_restore(
+        &self,
+        settings: &RestoreSettings,
+        range: &CheckedRange,
+    ) -> Option<CommitTs> {
+        let last = self.last_restore.as_ref()?;
+        let is_same = last.stage == Stage::Finished && last.identity == identity(settings, range);
+        let starts_anew = settings.restart || settings.is_newly_loaded || settings.continue_last;
+        (is_same && !starts_anew).then_some(last.through)
+    }
+
+    /// Treats the last restore as if it had been interrupted after its last checkpoint.
+    pub(crate) fn reopen(&mut self) {
+        if let Some(last) = &mut self.last_restore {
+            last.stage = Stage::Started;
+        }
     }
 
     /// Decides whether the restore starts or resumes, and where.

@@ -25,6 +25,21 @@ fn files_restore_the_contents_of_the_source() {
 }
 
 #[test]
+fn a_repeated_restore_whose_stop_lies_after_the_files_writes_nothing_twice() {
+    let server = Mariadb::start().unwrap();
+    let reparo = Reparo::into(&server);
+    let files = tempfile::tempdir().unwrap();
+    fixtures::unpack_drainer_files("seed", files.path()).unwrap();
+    let dir = format!("-data-dir={}", files.path().display());
+    let args = [dir.as_str(), "-archive-timezone=UTC", "-stop-datetime=2100-01-01 00:00:00"];
+    reparo.run(None, &args).unwrap();
+    let (out, err) = reparo.run(None, &args).unwrap();
+    assert!(format!("{out}{err}").contains("nothing was written twice"), "{out}{err}");
+    let expected = fixtures::contents("seed", "end").unwrap();
+    assert_same(&expected, &dump(&server, &schemas("seed")), &Comparison::with_mariadb());
+}
+
+#[test]
 fn files_restore_to_each_capture_point() {
     let server = Mariadb::start().unwrap();
     for (point, moment) in fixtures::points("seed").unwrap() {
