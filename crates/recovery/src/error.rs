@@ -73,6 +73,17 @@ pub enum Error {
         /// What the DDL changes.
         objects: String,
     },
+    /// A restore into the source cluster would drop a table that a backup has just brought back.
+    #[error(
+        "the range drops {table} again, by the DDL at commit_ts {commit_ts}. \
+         Stop before it with -before {commit_ts}, or select the other tables with -db or -table"
+    )]
+    StopAfterDrop {
+        /// The table.
+        table: String,
+        /// The DDL that drops it.
+        commit_ts: CommitTs,
+    },
     /// The destination already has a table with a name that `-rename` would create.
     #[error(
         "the destination already has the table {table}. Choose another new name with -rename, or drop that database first. -overwrite-live restores into it"

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use binlog_catalog::ddl::{Statement, Subject};
 use binlog_catalog::sql::tokens;
 use binlog_catalog::{Ddl, Event, SchemaChange, TableFilter, TableRef};
-use binlog_types::TableId;
+use binlog_types::{CommitTs, TableId};
 
 use super::dropped::{Dropped, Name, name};
 use crate::error::Error;
@@ -23,6 +23,8 @@ struct Changes {
     /// The ids that this name has in the range. The original's relay log has none.
     ids: BTreeSet<TableId>,
     is_created: bool,
+    /// The DDL that drops the table, if it does not exist at the end of the range.
+    dropped_at: Option<CommitTs>,
     /// A second run of its changes would not give the same result: it has DDL, or no key.
     needs_exact_start: bool,
 }
@@ -35,6 +37,8 @@ pub(super) struct ChangedTables {
     groups: Vec<Vec<Name>>,
     created_databases: BTreeSet<String>,
     altered_databases: BTreeSet<String>,
+    /// Databases that the range drops, and does not create again.
+    dropped_databases: BTreeSet<String>,
     /// Databases that a DDL drops without naming their tables.
     emptied_databases: BTreeSet<String>,
 }
@@ -79,7 +83,7 @@ impl ChangedTables {
                 }
             }
             Event::Ddl(ddl) if ddl.changes.is_empty() => self.add_text(ddl),
-            Event::Ddl(ddl) => ddl.changes.iter().for_each(|change| self.add_change(change)),
+            Event::Ddl(ddl) => ddl.changes.iter().for_each(|change| self.add_change(change, ddl.commit_ts)),
         }
     }
 
@@ -89,13 +93,20 @@ impl ChangedTables {
         changes
     }
 
-    fn add_change(&mut self, change: &SchemaChange) {
+    fn add_change(&mut self, change: &SchemaChange, commit_ts: CommitTs) {
+        let drops = matches!(change, SchemaChange::DropTable(_) | SchemaChange::DropDatabase { .. });
         for table in change.tables() {
-            self.add_table(table).needs_exact_start = true;
+            let changes = self.add_table(table);
+            changes.needs_exact_start = true;
+            changes.dropped_at = drops.then_some(commit_ts);
         }
         match change {
             SchemaChange::CreateDatabase(database) => {
-                _ = self.created_databases.insert(database.name.to_lowercase())
+                self.dropped_databases.remove(&database.name.to_lowercase());
+                self.created_databases.insert(database.name.to_lowercase());
+            }
+            SchemaChange::DropDatabase { database, .. } => {
+                self.dropped_databases.insert(database.name.to_lowercase());
             }
             SchemaChange::AlterDatabase { after, .. } => {
                 _ = self.altered_databases.insert(after.name.to_lowercase())
@@ -114,6 +125,8 @@ impl ChangedTables {
     fn add_text(&mut self, ddl: &Ddl) {
         let statement = Statement::parse(&ddl.query);
         let creates = tokens(statement.text).next().is_some_and(|word| word.is_word("create"));
+        let words: Vec<_> = tokens(statement.text).take(2).collect();
+        let drops = matches!(&words[..], [verb, object] if verb.is_word("drop") && !object.is_word("index"));
         match statement.subject {
             Subject::Database { name, drop: true } => _ = self.emptied_databases.insert(name.to_lowercase()),
             Subject::Database { name, .. } if creates => {
@@ -129,6 +142,7 @@ impl ChangedTables {
                     let changes = self.tables.entry(name.clone()).or_default();
                     changes.needs_exact_start = true;
                     changes.is_created |= creates;
+                    changes.dropped_at = drops.then_some(ddl.commit_ts);
                 }
                 self.groups.push(names);
             }
@@ -233,6 +247,22 @@ impl ChangedTables {
         }
     }
 
+    /// Refuses a range that has the DROP which the user wants to take back.
+    ///
+    /// The range may drop a table of a database that is dropped after the stop: the database lacked it at the stop.
+    pub(super) fn check_drops(&self, restored: &BTreeSet<Name>, dropped: &Dropped) -> Result<(), Error> {
+        let is_dropped_later = |database: &String| {
+            dropped.databases.contains(database) && !self.dropped_databases.contains(database)
+        };
+        let drops = restored.iter().filter_map(|name| Some((self.tables.get(name)?.dropped_at?, name)));
+        match drops.filter(|(_, (database, _))| !is_dropped_later(database)).max() {
+            Some((commit_ts, (database, table))) => {
+                Err(Error::StopAfterDrop { table: format!("{database}.{table}"), commit_ts })
+            }
+            None => Ok(()),
+        }
+    }
+
     /// Refuses the tables whose changes must not run twice. Call this if the range may start before the backup.
     pub(super) fn check_repeatable(&self, restored: &BTreeSet<Name>) -> Result<(), Error> {
         let tables = self
@@ -281,7 +311,7 @@ mod tests {
             chunk: Chunk::default(),
             changes: tables.iter().map(insert).collect(),
         }));
-        ddls.iter().for_each(|change| changed.add_change(change));
+        ddls.iter().for_each(|change| changed.add_change(change, CommitTs::new(3)));
         changed
     }
 
@@ -368,6 +398,24 @@ mod tests {
         let error = changed.check_repeatable(&restored).unwrap_err().to_string();
         assert!(error.starts_with("lost.keyless, lost.young:") && error.contains("-full-backup"), "{error}");
         changed.check_repeatable(&[name("lost", "keyed")].into()).unwrap();
+    }
+
+    #[test]
+    fn a_stop_after_the_drop_is_refused() {
+        let check = |ddl, cluster: &Dropped| {
+            let changed = changed(&[], vec![ddl]);
+            changed.check_drops(&select(&changed, cluster).restored, cluster)
+        };
+        let old = table("lost", "t", 1);
+        let mut cluster = cluster(&[table("lost", "t", 11)]);
+        check(SchemaChange::DropTable(old.clone()), &cluster).unwrap();
+        // The cluster also lists a DROP that lies in the second of the stop.
+        let database = Arc::new(binlog_catalog::Database { name: "lost".to_owned(), ..Default::default() });
+        let error =
+            check(SchemaChange::DropDatabase { database, tables: vec![old.clone()] }, &cluster).unwrap_err();
+        assert!(error.to_string().contains("-before 3"), "{error}");
+        cluster.databases.clear();
+        assert!(matches!(check(SchemaChange::DropTable(old), &cluster), Err(Error::StopAfterDrop { .. })));
     }
 
     #[test]

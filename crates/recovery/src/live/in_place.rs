@@ -129,6 +129,7 @@ impl Source {
             notes.iter().take(MAX_LOGGED_NOTES).for_each(|note| tracing::warn!("{note}"));
             return Err(refusal());
         }
+        changed.check_drops(&restored, &self.dropped)?;
         changed.check_ddls(&restored, &self.dropped)?;
         let starts_at_backup = settings.backup.is_some() || settings.range.bounds.cluster.is_some();
         if !starts_at_backup && !settings.continue_last {

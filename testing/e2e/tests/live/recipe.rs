@@ -176,6 +176,7 @@ pub(crate) fn from_the_pumps(site: &mut Site) -> Result<()> {
     source.sql(NIGHTLY)?;
     let (stop, stop_ts) = (note_the_time(site)?, site.source.now()?);
     source.sql(&format!("DELETE FROM shop.orders; {DROP}; {NIGHTLY}"))?;
+    let too_late = note_the_time(site)?;
     let command = block("reparo restore")?
         .replace("10.0.0.1:2379", &site.source.pd_address())
         .replace("/backups/", "")
@@ -183,6 +184,7 @@ pub(crate) fn from_the_pumps(site: &mut Site) -> Result<()> {
         .replace("mysql://root@10.0.0.5:4000", &source.url());
     expect_refusal(run(dir, &command), "br restore")?;
     br(site, "restore", &dir.join("monday"))?;
+    expect_refusal(run(dir, &command.replace(&stop, &too_late)), "again, by the DDL at commit_ts")?;
     let expected = expected(site, stop_ts)?;
     kill_after_the_rename(source, dir, &command)?;
     let summary = run(dir, &command).map_err(anyhow::Error::msg)?;
