@@ -68,6 +68,16 @@ async fn interrupted_selection(
     }
 }
 
+/// The tables of the restore that `-continue` continues. It has created or renamed some, so BR has not made them all.
+async fn continued_tables(settings: &RestoreSettings) -> Result<Vec<Name>, Error> {
+    let Some(destination) = settings.database().filter(|_| settings.continue_last) else {
+        return Ok(Vec::new());
+    };
+    let mut tables = SavedSelection::read(destination).await?.map(|saved| saved.tables).unwrap_or_default();
+    tables.retain(|(database, table)| settings.range.tables.allows(database, table));
+    Ok(tables)
+}
+
 /// A destination that is the source cluster, or may be it.
 struct Source {
     is_certain: bool,
@@ -104,7 +114,7 @@ impl Source {
 
     /// Reads the range. `None`: the destination turns out to be another cluster.
     async fn select(
-        &self,
+        mut self,
         settings: &RestoreSettings,
         range: &mut CheckedRange,
         context: &Context,
@@ -120,7 +130,11 @@ impl Source {
         if !self.is_certain && !changed.has_lived_in(&self.dropped) {
             return Ok(None);
         }
-        let Selection { restored, left_alone } = changed.select(&self.dropped, &settings.range.tables);
+        let earlier = continued_tables(settings).await?;
+        self.dropped.made_by_br.extend(earlier.iter().cloned());
+        let Selection { mut restored, left_alone } = changed.select(&self.dropped, &settings.range.tables);
+        // The next `-continue` needs them, even if this range does not change them.
+        restored.extend(earlier.into_iter().filter(|name| !left_alone.contains_key(name)));
         let note = |((database, table), reason): (&Name, &Reason)| {
             format!("LEFT ALONE: {database}.{table}: {}", reason.text())
         };

@@ -175,6 +175,8 @@ pub(crate) fn from_the_pumps(site: &mut Site) -> Result<()> {
     )?;
     source.sql(NIGHTLY)?;
     let (stop, stop_ts) = (note_the_time(site)?, site.source.now()?);
+    source.sql("USE shop; INSERT INTO young VALUES (2); INSERT INTO journal VALUES (3); DELETE FROM orders WHERE id = 1")?;
+    let later_ts = site.source.now()?;
     source.sql(&format!("DELETE FROM shop.orders; {DROP}; {NIGHTLY}"))?;
     let too_late = note_the_time(site)?;
     let command = block("reparo restore")?
@@ -185,6 +187,7 @@ pub(crate) fn from_the_pumps(site: &mut Site) -> Result<()> {
     expect_refusal(run(dir, &command), "br restore")?;
     br(site, "restore", &dir.join("monday"))?;
     expect_refusal(run(dir, &command.replace(&stop, &too_late)), "again, by the DDL at commit_ts")?;
+    let expected_later = expected(site, later_ts)?;
     let expected = expected(site, stop_ts)?;
     kill_after_the_rename(source, dir, &command)?;
     let summary = run(dir, &command).map_err(anyhow::Error::msg)?;
@@ -193,6 +196,10 @@ pub(crate) fn from_the_pumps(site: &mut Site) -> Result<()> {
     // Whether it is refused or finds its result, a second run changes nothing.
     let second = run(dir, &command);
     expect_contents(&source, &expected).with_context(|| format!("after a second run: {second:?}"))?;
+
+    site.reparo("restore", &["-continue", &format!("-stop={later_ts}"), "-into", &source.url()])?;
+    let expected = expected_later;
+    expect_contents(&source, &expected).context("after -continue")?;
 
     wait_for(site, *mariadb)?;
     let is_equal = || {
