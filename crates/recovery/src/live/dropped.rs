@@ -20,7 +20,7 @@ pub(super) struct Dropped {
     pub(super) tables: BTreeSet<Name>,
     pub(super) table_ids: BTreeSet<TableId>,
     pub(super) made_by_br: BTreeSet<Name>,
-    /// The tables whose definitions have not changed since the moment.
+    /// The tables that exist, and were not created since the moment.
     pub(super) old_tables: BTreeSet<Name>,
     pub(super) present_databases: BTreeSet<String>,
     pub(super) present_tables: BTreeMap<Name, TableId>,
@@ -33,41 +33,41 @@ impl Dropped {
         let second = moment.ts().physical() / 1000;
         // See `brComment` in <https://github.com/pingcap/tidb/blob/v6.5.0/br/pkg/gluetidb/glue.go>.
         let jobs = format!(
-            "SELECT job_type, db_name, table_name, CAST(table_id AS CHAR) FROM information_schema.ddl_jobs \
+            "SELECT job_type, db_name, table_name, CAST(table_id AS CHAR), IF(query LIKE '/*from(br)*/%', 'br', NULL) \
+             FROM information_schema.ddl_jobs \
              WHERE state IN ('done', 'synced') AND UNIX_TIMESTAMP(end_time) >= {second} \
-             AND (job_type IN ('drop schema', 'drop table', 'drop view') \
-                  OR job_type IN ('create table', 'create tables', 'create view') AND query LIKE '/*from(br)*/%')"
+             AND job_type IN ('drop schema', 'drop table', 'drop view', 'create table', 'create tables', 'create view')"
         );
+        let mut created = BTreeSet::new();
         for row in session.fetch_texts(&jobs).await? {
-            let [Some(kind), Some(database), table, id] = row.as_slice() else { continue };
+            let [Some(kind), Some(database), table, id, by_br] = row.as_slice() else { continue };
             let table = table.as_deref().unwrap_or_default();
+            let creations = if by_br.is_some() { &mut dropped.made_by_br } else { &mut created };
             match kind.as_str() {
                 "drop schema" => _ = dropped.databases.insert(database.to_lowercase()),
                 "drop table" | "drop view" => {
                     dropped.tables.insert(name(database, table));
                     dropped.table_ids.extend(id.iter().filter_map(|id| id.parse().ok()).map(TableId));
                 }
-                "create tables" => {
-                    dropped.made_by_br.extend(table.split(',').map(|table| name(database, table)))
-                }
-                _ => _ = dropped.made_by_br.insert(name(database, table)),
+                "create tables" => creations.extend(table.split(',').map(|table| name(database, table))),
+                _ => _ = creations.insert(name(database, table)),
             }
         }
         let databases = session.fetch_texts("SELECT schema_name FROM information_schema.schemata").await?;
         dropped.present_databases =
             databases.into_iter().flatten().flatten().map(|name| name.to_lowercase()).collect();
-        let tables = format!(
-            "SELECT table_schema, table_name, CAST(tidb_table_id AS CHAR), IF(UNIX_TIMESTAMP(create_time) < {second}, 'old', 'new') \
-             FROM information_schema.tables"
-        );
-        for row in session.fetch_texts(&tables).await? {
-            if let [Some(database), Some(table), Some(id), Some(age)] = row.as_slice()
+        let tables =
+            "SELECT table_schema, table_name, CAST(tidb_table_id AS CHAR) FROM information_schema.tables";
+        for row in session.fetch_texts(tables).await? {
+            if let [Some(database), Some(table), Some(id)] = row.as_slice()
                 && let Ok(id) = id.parse()
             {
                 dropped.present_tables.insert(name(database, table), TableId(id));
-                dropped.old_tables.extend((age == "old").then(|| name(database, table)));
             }
         }
+        // The `create_time` of a table does not tell this: TiDB gives the time of its last DDL.
+        let is_old = |name: &&Name| !created.contains(*name) && !dropped.made_by_br.contains(*name);
+        dropped.old_tables = dropped.present_tables.keys().filter(is_old).cloned().collect();
         Ok(dropped)
     }
 

@@ -94,11 +94,7 @@ impl Source {
         };
         let mut session =
             Session::open(destination).await.map_err(Error::sink(range.requested_range.after))?;
-        let is_source = match range.feed.cluster() {
-            // The original's relay log does not name its cluster.
-            cluster if cluster.0 == 0 && session.is_tidb() => None,
-            cluster => is_source(&mut session, cluster, &settings.range.cluster.tls).await,
-        };
+        let is_source = is_source(&mut session, range.feed.cluster(), &settings.range.cluster.tls).await;
         let mut source = None;
         if is_source.unwrap_or(is_relay_log) {
             let dropped = Dropped::since(&mut session, range.requested_range.through).await;

@@ -20,7 +20,8 @@ mod tests;
 
 use std::collections::BTreeSet;
 
-use binlog_catalog::{Event, SchemaChange, TableFilter};
+use binlog_catalog::ddl::{Statement, Subject};
+use binlog_catalog::{Ddl, Event, SchemaChange, TableFilter};
 use binlog_database::{Destination, Session};
 use binlog_range::{CheckedRange, Renames};
 use binlog_types::CommitTs;
@@ -89,13 +90,16 @@ impl LiveDataCheck {
         };
         let existing_tables = read_tables(&mut session, &filter).await.map_err(Error::sink(position));
         session.close().await;
-        if is_source.is_none() {
+        if is_source.is_none() && in_place.is_none() {
             tracing::warn!(
                 "cannot find out whether the destination is the cluster that the binlogs come from; make sure that it is another one"
             );
         }
+        let existing_tables = existing_tables?;
+        // People rename databases to restore them beside the live ones. Without renames, [`InPlace`] has decided.
+        let is_source = is_source.unwrap_or(is_relay_log && !renames.is_empty());
         // In place, the selected tables are like those of any other destination.
-        let (is_source, existing_tables) = (is_source == Some(true) && in_place.is_none(), existing_tables?);
+        let is_source = is_source && in_place.is_none();
         if is_source && renames.is_empty() {
             return Err(Error::SourceCluster { databases: "its databases".to_owned() });
         }
@@ -132,6 +136,9 @@ impl LiveDataCheck {
                 }
             }
             Event::Ddl(ddl) => {
+                if ddl.changes.is_empty() {
+                    self.note_unrenamed_in_text(ddl);
+                }
                 for change in &ddl.changes {
                     match change {
                         // This is harmless if the database exists, as TiDB's `test` always does.
@@ -155,6 +162,19 @@ impl LiveDataCheck {
                 }
                 self.sample.add_ddl(ddl);
             }
+        }
+    }
+
+    /// The original's relay log has only the text of a DDL.
+    fn note_unrenamed_in_text(&mut self, ddl: &Ddl) {
+        match Statement::parse(&ddl.query).subject {
+            Subject::Database { name, drop: true } => self.note_unrenamed(&name),
+            Subject::Tables(tables) => {
+                for (database, _) in tables {
+                    self.note_unrenamed(database.as_deref().unwrap_or(&ddl.schema));
+                }
+            }
+            Subject::Database { .. } | Subject::Other => {}
         }
     }
 

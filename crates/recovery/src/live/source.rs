@@ -9,10 +9,14 @@ use binlog_types::{ClusterId, TlsConfig};
 /// Wait this long for the destination's PD to return its cluster id.
 const PD_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Whether the destination is the cluster `id`. None: the destination's cluster id cannot be determined.
+/// Whether the destination is the cluster `id`. None: one of the two cluster ids is not known.
 pub(crate) async fn is_source(session: &mut Session, id: ClusterId, tls: &TlsConfig) -> Option<bool> {
     if !session.is_tidb() {
         return Some(false);
+    }
+    // The original's relay log does not name its cluster.
+    if id.0 == 0 {
+        return None;
     }
     // Only newer versions of TiDB have this row.
     let sql = "SELECT VARIABLE_VALUE FROM mysql.tidb WHERE VARIABLE_NAME = 'cluster_id'";

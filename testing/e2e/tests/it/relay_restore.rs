@@ -56,3 +56,14 @@ fn the_log_of_the_original_is_read_and_stays_as_it_is() {
     assert!(expected.tables.values().any(|table| !table.rows.is_empty()));
     assert_eq!(files(relay_dir.path()), before);
 }
+
+/// The original's log does not say from which cluster it is.
+#[test]
+fn the_log_of_the_original_needs_a_new_name_for_each_database_in_a_tidb() {
+    let server = Mariadb::start_with(&["--version=8.0.11-TiDB-v8.5.3"]).unwrap();
+    let relay_dir = tempfile::tempdir().unwrap();
+    fixtures::unpack_drainer_files("relay/seed", relay_dir.path()).unwrap();
+    let from = format!("-data-dir={}", relay_dir.path().display());
+    let refused = Reparo::into(&server).run(None, &[&from, "-rename=test234:restored"]).unwrap_err();
+    assert!(refused.contains("would replace live rows with old ones in full_backup_point"), "{refused}");
+}
