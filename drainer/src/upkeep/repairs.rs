@@ -133,7 +133,7 @@ pub(super) async fn is_importing(access: &Access, position: CommitTs) -> Result<
 }
 
 /// Orders a comparison of each table that was created a while ago. Tools that import files create their tables first,
-/// and some leave no other trace.
+/// and some leave no other trace. A difference may as well be the destination's own rows, so a copy needs `-repair`.
 pub(super) fn compare_new_tables(access: &Access) {
     let now = access.context.applied_through();
     let due =
@@ -142,7 +142,7 @@ pub(super) fn compare_new_tables(access: &Access) {
         return;
     }
     for name in due.iter().filter(|name| access.purpose(name).is_none()) {
-        access.context.tables.with(name, |state| state.order_comparison(now, true));
+        access.context.tables.with(name, |state| state.order_comparison(now, access.settings.repair));
     }
 }
 
@@ -162,7 +162,7 @@ pub(super) fn compare_suspects(access: &Access, started_at: CommitTs) {
             && time_between(state.tried_at, now) >= IMPORT_TIME
         {
             state.tried_at = now;
-            state.order_comparison(now, true);
+            state.order_comparison(now, access.settings.repair);
         }
     }
 }

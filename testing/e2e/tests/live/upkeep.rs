@@ -281,8 +281,16 @@ pub(crate) fn a_delete_finds_no_row(site: &mut Site) -> Result<()> {
     let mut replica = replica(site, Some(mysql))?;
     replica.start(&["-copy"])?;
     replica.wait_for_repairs(site.source.now()?)?;
-    mysql.sql("DELETE FROM shop.t")?;
+    mysql.sql("UPDATE shop.t SET id = id + 10")?;
     source.sql("DELETE FROM shop.t WHERE id = 1")?;
+    let is_named = || replica.log().contains("a comparison has found a difference");
+    ensure!(wait_until(PATIENCE / 5, is_named), "{}", replica.log());
+    replica.ctl("compare", 3)?;
+    ensure!(
+        mysql.sql("SELECT id FROM shop.t")? == "11\n12\n",
+        "without -repair, the replica keeps its own rows"
+    );
+    replica.start(&["-repair"])?;
     let is_repaired = || mysql.sql("SELECT id FROM shop.t").is_ok_and(|rows| rows == "2\n");
     ensure!(wait_until(PATIENCE / 5, is_repaired), "{}", replica.log());
     Ok(())
