@@ -73,6 +73,8 @@ impl Entry {
         (a.cause, &a.table, &a.database, a.after_job) == (b.cause, &b.table, &b.database, b.after_job)
             && self.dropped_table == other.dropped_table
             && self.is_standing == other.is_standing
+            // Each definition of a view has its own doubt. A run after a crash would not find a repeated one again.
+            && (a.cause != DoubtCause::View || a.since == b.since)
     }
 
     /// The entry as a DDL leaves it, for `table`.

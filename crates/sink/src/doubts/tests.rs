@@ -202,3 +202,13 @@ fn a_missing_row_makes_a_new_doubt_after_misplaced_rows_were_trusted() {
     doubts.check_copies(&location, "delete", (1, 0), "DELETE").unwrap();
     assert_eq!(names(&doubts), ["d.a"]);
 }
+
+#[test]
+fn the_refusal_of_a_second_definition_of_a_view_survives_a_crash() {
+    let killed = doubting("v", DoubtCause::View);
+    killed.add(Doubt::new(("d", "v"), CommitTs::new(20), DoubtCause::View, "why"));
+    let saved = serde_json::to_string(&*lock(&killed.0.list)).unwrap();
+    let mut list: List = serde_json::from_str(&saved).unwrap();
+    list.follow(&ddl(20, vec![SchemaChange::AlterTable { before: table(1, "v"), after: table(2, "v") }]));
+    assert_eq!(list.current().len(), 1);
+}
