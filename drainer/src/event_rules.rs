@@ -13,6 +13,8 @@ use crate::config::{FilterRule, MigrateRule};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct EventRules {
     rules: Vec<Rule>,
+    /// Whether the last table of a batch of CREATE TABLE decides for all. The GTID numbering 1 depends on that.
+    pub(crate) judges_whole_batches: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -99,7 +101,7 @@ impl EventRules {
                 });
             }
         }
-        Ok(EventRules { rules })
+        Ok(EventRules { rules, judges_whole_batches: false })
     }
 
     /// Whether there are no rules. Rules may skip DDLs, so the destination's tables may differ from the source's.
@@ -128,7 +130,7 @@ impl EventRules {
                 ddl.changes.retain(|change| !self.ignores_early_index_drop(change));
                 (!ddl.changes.is_empty()).then_some(Event::Ddl(ddl))
             }
-            Event::Ddl(mut ddl) => match split_batch(&ddl) {
+            Event::Ddl(mut ddl) => match split_batch(&ddl).filter(|_| !self.judges_whole_batches) {
                 Some(mut parts) => {
                     parts.retain(|part| !self.ignores_ddl(part));
                     join_batch(&mut ddl, parts);
@@ -409,6 +411,10 @@ mod tests {
             ..binlog_snapshot::ddl_of(CommitTs::new(2), vec![create("log"), create("orders")])
         };
         let rules = rules("shop", "log", &["create table"], &[]).unwrap();
+        let released = EventRules { judges_whole_batches: true, ..rules.clone() };
+        assert!(
+            matches!(released.filter(Event::Ddl(batch.clone())), Some(Event::Ddl(ddl)) if ddl.changes.len() == 2)
+        );
         let Some(Event::Ddl(left)) = rules.filter(Event::Ddl(batch)) else { panic!("no DDL") };
         assert_eq!(
             (left.query.as_str(), left.changes),

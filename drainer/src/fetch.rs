@@ -9,6 +9,7 @@ use std::time::Duration;
 use binlog_catalog::Start;
 use binlog_pull::{ConnectOptions, EventBatch, EventStream, Member, StreamOptions};
 use binlog_sink::Checkpoint;
+use binlog_sink::mysql_binlog::Numbering;
 use binlog_types::{CommitTs, SchemaVersion};
 use tokio::sync::mpsc;
 
@@ -92,8 +93,10 @@ async fn fetch(
             .then(|| settings.data_dir.clone()),
         ..StreamOptions::default()
     };
-    let event_filter = settings.event_filter.clone().into_filter();
-    let mut stream = EventStream::open_with(options, members, start, event_filter);
+    let mut event_filter = settings.event_filter.clone();
+    event_filter.event_rules.judges_whole_batches =
+        context.binlog_tail.borrow().numbering == Some(Numbering::FIRST);
+    let mut stream = EventStream::open_with(options, members, start, event_filter.into_filter());
     context.set_stream_status(stream.status());
     let mut ready_batch: Option<EventBatch> = None;
     loop {

@@ -55,6 +55,8 @@ pub struct Tail {
     pub uuid: Uuid,
     /// The server id of all events.
     pub server_id: u32,
+    /// The numbering of the directory. `None`: no directory is open.
+    pub numbering: Option<Numbering>,
     /// The end of the last group.
     pub end: Point,
     /// The last point before which the files have exactly the transactions through its commit_ts.
@@ -89,7 +91,10 @@ impl BinlogWriter {
             server_id,
             state.synced,
         )?;
-        options.tail.send_modify(|tail| tail.server_id = server_id);
+        options.tail.send_modify(|tail| {
+            tail.server_id = server_id;
+            tail.numbering = Some(numbering);
+        });
         let (checkpoint, start) = (state.checkpoint, state.start());
         let (ddl_states, transaction, rows, warnings) = Default::default();
         let mut writer =
