@@ -74,6 +74,7 @@ impl TableState {
     fn report(&self, with_keys: bool) -> TableReport {
         TableReport {
             table: self.name.to_string(),
+            is_view: self.is_view,
             equal_as_of: self.equal_as_of,
             copied_as_of: self.copied_as_of,
             differs_as_of: self.differences.as_ref().map(|(at, _)| *at),

@@ -9,6 +9,9 @@ use serde::{Deserialize, Serialize};
 pub struct TableReport {
     /// `DATABASE.TABLE`, as the source names it.
     pub table: String,
+    /// For a view, a comparison checks only that it works in the destination.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_view: bool,
     /// The last position at which it was found equal.
     pub equal_as_of: Option<CommitTs>,
     /// The position of the last comparison, if that has found a difference.
@@ -36,11 +39,24 @@ impl TableReport {
 
     /// The newest result, such as `equal as of 2026-01-31T08:30:00Z`.
     pub fn result(&self) -> String {
+        let equal = if self.is_view { "the view works (definition not compared)" } else { "equal" };
         let results =
-            [(self.differs_as_of, "differs"), (self.copied_as_of, "copied"), (self.equal_as_of, "equal")];
+            [(self.differs_as_of, "differs"), (self.copied_as_of, "copied"), (self.equal_as_of, equal)];
         match results.into_iter().max_by_key(|(at, _)| *at) {
             Some((Some(at), result)) => format!("{result} as of {}", local_time(at.ts())),
             _ => "never compared".to_owned(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_view_is_never_called_equal() {
+        let table = TableReport { equal_as_of: Some(CommitTs::new(1)), ..TableReport::default() };
+        assert!(table.result().starts_with("equal as of"));
+        assert!(TableReport { is_view: true, ..table }.result().starts_with("the view works"));
     }
 }
