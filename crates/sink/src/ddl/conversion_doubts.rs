@@ -93,6 +93,13 @@ pub(crate) fn conversion_doubts(ddl: &Ddl, destination: DbKind) -> Vec<Doubt> {
 }
 
 fn is_equal(old: &Column, new: &Column, destination: DbKind) -> bool {
+    // Each server rounds to the digits of a `DOUBLE(10,2)` in its own way, and TiDB does not always round old rows.
+    let has_fixed_digits =
+        matches!(new.ty.tp, tp::FLOAT | tp::DOUBLE) && new.ty.flen > 0 && new.ty.decimal >= 0;
+    let gets_other_digits = old.ty.tp != new.ty.tp || old.ty.decimal != new.ty.decimal;
+    if has_fixed_digits && gets_other_digits && matches!(destination, DbKind::MySql | DbKind::MariaDb) {
+        return false;
+    }
     // TiDB gives a column a new id when it rewrites the values.
     if old.id == new.id || new.is_generated() {
         return true;
@@ -126,6 +133,8 @@ mod tests {
         assert!(is_equal(&number, &text, DbKind::TiDb));
         let time = |id| column(id, ColumnType { tp: tp::DURATION, ..ColumnType::default() });
         assert!(is_equal(&time(1), &time(1), DbKind::MySql) && !is_equal(&time(1), &time(2), DbKind::MySql));
+        let cents = column(3, ColumnType { flen: 10, decimal: 2, ..ColumnType::double() });
+        assert!(!is_equal(&number, &cents, DbKind::MariaDb) && is_equal(&cents, &cents, DbKind::MariaDb));
         let required = column(2, ColumnType { tp: tp::TIMESTAMP, ..ColumnType::default() }.not_null());
         assert!(!is_equal(&text, &required, DbKind::TiDb));
     }
