@@ -11,8 +11,9 @@ use binlog_range::CheckedRange;
 use binlog_sink::Error as SinkError;
 
 use super::compare::{MAX_DIFFERENCES, ROWS_PER_QUERY, has_no_known_state, have_known_states};
+use super::first_versions::FirstVersions;
 use super::sample::Sample;
-use super::table::{SampledRow, SampledTable};
+use super::table::{Precision, SampledRow, SampledTable};
 use crate::context::Context;
 use crate::counts::Counts;
 use crate::error::Error;
@@ -26,11 +27,11 @@ const MAX_DESCRIBED_SUSPECTS: usize = 1000;
 pub(super) async fn find_differences(
     session: &mut Session,
     range: &CheckedRange,
-    existing_tables: BTreeSet<String>,
+    mut check: AllRows,
     until_next_ddl: bool,
     context: &Context,
 ) -> Result<Vec<String>, Error> {
-    let (mut reader, mut check) = (range.open_reader().await?, AllRows::new(existing_tables));
+    let mut reader = range.open_reader().await?;
     let (mut progress, mut counts) =
         (ProgressBar::new(range.range, "comparing all changed rows"), Counts::default());
     let mut next_ddl_finder = NextDdlFinder::new(until_next_ddl);
@@ -56,22 +57,43 @@ pub(super) async fn find_differences(
     check.finish(session).await.map_err(Error::sink(position))
 }
 
+#[derive(Debug)]
 pub(super) struct AllRows {
     /// The present portion.
     sample: Sample,
+    /// `None`: the destination may have any version of a table, so a table is compared only up to its first DDL.
+    first_versions: Option<FirstVersions>,
 }
 
 impl AllRows {
     pub(super) fn new(existing_tables: BTreeSet<String>) -> Self {
-        AllRows { sample: Sample::new(existing_tables) }
+        AllRows { sample: Sample::new(existing_tables), first_versions: None }
+    }
+
+    /// For tables that a backup has brought back in the source cluster. They have the definitions of the range's start,
+    /// and TiDB's exact values.
+    pub(super) fn in_place(existing_tables: BTreeSet<String>) -> Self {
+        let mut sample = Sample::new(existing_tables);
+        sample.precision = Precision::Exact;
+        AllRows { sample, first_versions: Some(FirstVersions::default()) }
     }
 
     pub(super) async fn add_event(&mut self, session: &mut Session, event: &Event) -> Result<(), SinkError> {
         match event {
-            Event::Ddl(ddl) => self.sample.add_ddl(ddl),
+            Event::Ddl(ddl) => match &mut self.first_versions {
+                Some(first_versions) if !ddl.changes.is_empty() => {
+                    ddl.changes.iter().for_each(|change| first_versions.follow(change));
+                }
+                _ => self.sample.add_ddl(ddl),
+            },
             Event::Transaction(txn) => {
                 for change in txn.changes.iter().filter(|change| change.table.table.key_columns().is_some()) {
-                    self.sample.add_change(txn.commit_ts, change);
+                    if let Some(first_versions) = &self.first_versions {
+                        let Some(change) = first_versions.convert(change) else { continue };
+                        self.sample.add_change(txn.commit_ts, &change);
+                    } else {
+                        self.sample.add_change(txn.commit_ts, change);
+                    }
                     if self.sample.is_nearly_full() {
                         self.compare_portion(session).await?;
                     }
@@ -94,6 +116,13 @@ impl AllRows {
 
     pub(super) async fn finish(mut self, session: &mut Session) -> Result<Vec<String>, SinkError> {
         self.compare_portion(session).await?;
+        for table in self.first_versions.iter().flat_map(|versions| &versions.partly_compared) {
+            tracing::warn!(
+                table,
+                "a DDL of the range removes rows of this table, or changes its key. Reparo cannot tell whether somebody \
+                 has written to those rows since the backup was restored"
+            );
+        }
         let mut differences = Vec::new();
         for (name, table) in &self.sample.tables {
             let described: Vec<String> =

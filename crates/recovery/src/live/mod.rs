@@ -10,6 +10,7 @@ mod all_rows;
 mod changed_tables;
 mod compare;
 mod dropped;
+mod first_versions;
 mod in_place;
 mod sample;
 mod saved_selection;
@@ -26,6 +27,7 @@ use binlog_database::{Destination, Session};
 use binlog_range::{CheckedRange, Renames};
 use binlog_types::CommitTs;
 
+use self::all_rows::AllRows;
 use self::sample::Sample;
 use self::table::lowercase_name;
 use crate::context::Context;
@@ -53,8 +55,8 @@ pub(crate) struct LiveDataCheck {
     /// Databases in the range that `-rename` does not cover. Only tracked if the destination is the source cluster.
     unrenamed_databases: BTreeSet<String>,
     sample: Sample,
-    /// A sample is not enough for the tables with a key.
-    compares_all_rows: bool,
+    /// Compares the tables with a key, if a sample is not enough.
+    all_rows: Option<AllRows>,
     until_next_ddl: bool,
 }
 
@@ -106,6 +108,10 @@ impl LiveDataCheck {
         if !is_source && (existing_tables.is_empty() || settings.overwrite_live) {
             return Ok(None);
         }
+        let all_rows = match in_place {
+            Some(_) => Some(AllRows::in_place(existing_tables.clone())),
+            None => is_relay_log.then(|| AllRows::new(existing_tables.clone())),
+        };
         Ok(Some(LiveDataCheck {
             destination,
             start: position,
@@ -117,7 +123,7 @@ impl LiveDataCheck {
             loaded_tables: settings.loaded_tables.clone(),
             continues_restore: settings.continue_last,
             unrenamed_databases: BTreeSet::new(),
-            compares_all_rows: in_place.is_some() || is_relay_log,
+            all_rows,
             until_next_ddl: settings.until_next_ddl,
         }))
     }
@@ -214,15 +220,9 @@ impl LiveDataCheck {
         let position = self.start;
         let mut session = Session::open(&self.destination).await.map_err(Error::sink(position))?;
         let mut differences = Vec::new();
-        if self.compares_all_rows && !range.range.is_empty() {
+        if let Some(check) = self.all_rows.filter(|_| !range.range.is_empty()) {
             self.sample.tables.retain(|_, table| table.version.key.is_none());
-            let find = all_rows::find_differences(
-                &mut session,
-                range,
-                self.existing_tables,
-                self.until_next_ddl,
-                context,
-            );
+            let find = all_rows::find_differences(&mut session, range, check, self.until_next_ddl, context);
             differences = Box::pin(find).await?;
         }
         let sampled = compare::find_differences(&mut session, &self.sample, self.continues_restore).await;

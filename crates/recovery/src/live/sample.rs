@@ -11,7 +11,7 @@ use binlog_catalog::{ChangeKind, ColumnType, Ddl, RowChange, SchemaChange, Table
 use binlog_changes::{TableVersion, TableVersions, VersionId};
 use binlog_types::CommitTs;
 
-use super::table::{SampledTable, lowercase_name};
+use super::table::{Precision, SampledTable, lowercase_name};
 
 /// The limit on states across all tables. A state takes about as much memory as its row, but at most 256 bytes per
 /// value.
@@ -26,6 +26,7 @@ pub(super) struct Sample {
     /// Tables in the destination, as `db.table` in lower case.
     existing_tables: BTreeSet<String>,
     pub(super) tables: HashMap<String, SampledTable>,
+    pub(super) precision: Precision,
     /// Keep at most this many rows of each table.
     max_table_rows: usize,
     state_count: usize,
@@ -95,7 +96,7 @@ impl Sample {
         let sampled = self
             .tables
             .entry(name.clone())
-            .or_insert_with(|| SampledTable::new(TableVersion::new(table), created_in_range));
+            .or_insert_with(|| SampledTable::new(TableVersion::new(table), created_in_range, self.precision));
         (sampled.version.table.table.id == table.table.id).then_some(name)
     }
 

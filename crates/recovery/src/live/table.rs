@@ -20,6 +20,17 @@ pub(super) fn lowercase_name(schema: &str, table: &str) -> String {
 const MAX_STATES: usize = 8;
 /// For longer values, only a digest is kept, to save memory.
 const MAX_VALUE_BYTES: usize = 256;
+/// A longer JSON value ends a portion, because no digest can take its place in memory.
+const MAX_JSON_BYTES: usize = 4096;
+
+/// Which values the destination has exactly as the binlogs have them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Precision {
+    /// A dump may have rounded floats and reformatted JSON, so these are not compared.
+    #[default]
+    OfDump,
+    Exact,
+}
 
 /// What a row holds between two changes.
 #[derive(Clone, Debug, PartialEq)]
@@ -30,14 +41,18 @@ pub(super) struct RowState {
 }
 
 impl RowState {
-    fn new(version: &TableVersion, row: &Row) -> Self {
+    fn new(version: &TableVersion, row: &Row, precision: Precision) -> Self {
         let is_key = |index: usize| version.key.as_ref().is_some_and(|key| key.contains(&index));
         let mut state = RowState { values: Row::new(), digests: Vec::new() };
         for (index, (value, column)) in row.iter().zip(&version.table.table.columns).enumerate() {
             let compared = match value {
                 Some(value) if is_key(index) => Some(copy_value(value)),
-                // Skip floats and JSON, because a dump may round floats and reformat JSON.
-                Some(Value::Float(_) | Value::Double(_) | Value::Json(_)) | None => None,
+                None => None,
+                Some(Value::Float(_) | Value::Double(_) | Value::Json(_))
+                    if precision == Precision::OfDump =>
+                {
+                    None
+                }
                 Some(Value::Text(bytes) | Value::Bytes(bytes)) if bytes.len() > MAX_VALUE_BYTES => {
                     state.digests.extend(value_digest(index, column, bytes));
                     None
@@ -97,10 +112,11 @@ pub(super) struct SampledRow {
 pub(super) struct SampledTable {
     pub(super) version: TableVersion,
     pub(super) created_in_range: bool,
+    precision: Precision,
     /// The rows, by the hash of their key.
     pub(super) rows: BTreeMap<u64, SampledRow>,
     pub(super) state_count: usize,
-    /// One more change of a row may drop one of its states.
+    /// One more change of a row may drop one of its states, or a state takes much memory.
     pub(super) has_full_row: bool,
     /// The hashes of the rows that were compared, and have one of their states. Their changes are no longer kept.
     pub(super) cleared: HashSet<u64>,
@@ -109,10 +125,11 @@ pub(super) struct SampledTable {
 }
 
 impl SampledTable {
-    pub(super) fn new(version: TableVersion, created_in_range: bool) -> Self {
+    pub(super) fn new(version: TableVersion, created_in_range: bool, precision: Precision) -> Self {
         SampledTable {
             version,
             created_in_range,
+            precision,
             rows: BTreeMap::new(),
             state_count: 0,
             has_full_row: false,
@@ -133,7 +150,7 @@ impl SampledTable {
         if self.version.key.is_some() {
             self.version.row_key(row).hash(&mut hasher);
         } else {
-            let state = RowState::new(&self.version, row);
+            let state = RowState::new(&self.version, row, self.precision);
             self.version.row_key(&state.values).hash(&mut hasher);
             state.digests.iter().for_each(|digest| digest.sha256.hash(&mut hasher));
         }
@@ -195,7 +212,7 @@ impl SampledTable {
             sampled_row.may_be_absent = true;
             return;
         };
-        let state = RowState::new(&self.version, row);
+        let state = RowState::new(&self.version, row, self.precision);
         if sampled_row.states.contains(&state) {
             return;
         }
@@ -203,6 +220,8 @@ impl SampledTable {
             sampled_row.states.remove(MAX_STATES / 2);
             self.state_count -= 1;
         }
+        let is_long = |value: &Value| matches!(value, Value::Json(json) if json.body.len() > MAX_JSON_BYTES);
+        self.has_full_row |= state.values.iter().flatten().any(is_long);
         sampled_row.states.push(state);
         self.has_full_row |= sampled_row.states.len() == MAX_STATES;
         self.state_count += 1;

@@ -18,6 +18,16 @@ fn row(id: i64, text: &str) -> Row {
     vec![Some(Value::Int(id)), Some(Value::Text(text.to_owned().into()))]
 }
 
+fn transaction(table: &TableRef, kinds: impl Iterator<Item = ChangeKind>) -> Event {
+    Event::Transaction(binlog_catalog::Transaction {
+        start_ts: binlog_types::StartTs::new(1),
+        commit_ts: CommitTs::new(2),
+        schema_version: SchemaVersion(1),
+        chunk: binlog_catalog::Chunk::default(),
+        changes: kinds.map(|kind| RowChange { table: table.clone(), kind }).collect(),
+    })
+}
+
 fn destination(server: &SqlServer) -> Destination {
     Destination::MySql(MySqlDestination {
         host: "127.0.0.1".to_owned(),
@@ -119,17 +129,42 @@ async fn all_rows_are_compared_with_all_their_states() {
         |id, before: &str, after: &str| ChangeKind::Update { before: row(id, before), after: row(id, after) };
     let busy = (0..100).map(|step| update(0, &step.to_string(), &(step + 1).to_string()));
     let (table, kinds) = (table(true), (1..=ROWS).map(|id| update(id, "old", "new")).chain(busy));
-    let event = Event::Transaction(binlog_catalog::Transaction {
-        start_ts: binlog_types::StartTs::new(1),
-        commit_ts: CommitTs::new(2),
-        schema_version: SchemaVersion(1),
-        chunk: binlog_catalog::Chunk::default(),
-        changes: kinds.map(|kind| RowChange { table: table.clone(), kind }).collect(),
-    });
+    let event = transaction(&table, kinds);
     let mut session = Session::open(&destination(&server)).await.unwrap();
-    let mut check = all_rows::AllRows::new(BTreeSet::from(["d.t".to_owned()]));
+    let mut check = AllRows::new(BTreeSet::from(["d.t".to_owned()]));
     check.add_event(&mut session, &event).await.unwrap();
     let found = check.finish(&mut session).await.unwrap();
     let keys: Vec<&str> = found.iter().map(|text| text.split(" matches").next().unwrap()).collect();
     assert_eq!(keys, ["d.t (id = 29999)", "d.t (id = 77)"]);
+}
+
+#[tokio::test]
+async fn in_place_a_live_double_is_found_behind_an_alter_and_a_rename() {
+    let server = binlog_testkit::Mariadb::start().unwrap();
+    let create = "CREATE DATABASE d; CREATE TABLE d.t(id INT PRIMARY KEY, v DOUBLE)";
+    server.sql(&format!("{create}; INSERT INTO d.t VALUES (1, 0.1), (2, 9.9)")).unwrap();
+    let version = |name: &str, columns: &[&str]| {
+        let table =
+            TableBuilder::new(TableId(1), name, SchemaVersion(1)).column("id", ColumnType::int().not_null());
+        let table = columns.iter().fold(table, |table, column| table.column(*column, ColumnType::double()));
+        TableRef { schema: "d".into(), table: Arc::new(table.primary_key(&["id"]).build()) }
+    };
+    let altered = version("t", &["price", "tax"]);
+    let renamed = version("u", &["price", "tax"]);
+    let ddls = vec![
+        SchemaChange::AlterTable { before: version("t", &["v"]), after: altered.clone() },
+        SchemaChange::RenameTable { before: altered, after: renamed.clone() },
+    ];
+    let delete =
+        |id| ChangeKind::Delete(vec![Some(Value::Int(id)), Some(Value::Double(0.1)), Some(Value::Null)]);
+    let mut session = Session::open(&destination(&server)).await.unwrap();
+    let mut check = AllRows::in_place(BTreeSet::from(["d.t".to_owned()]));
+    for event in [
+        Event::Ddl(binlog_snapshot::ddl_of(CommitTs::new(1), ddls)),
+        transaction(&renamed, (1..=2).map(delete)),
+    ] {
+        check.add_event(&mut session, &event).await.unwrap();
+    }
+    let found = check.finish(&mut session).await.unwrap();
+    assert!(matches!(&found[..], [row] if row.starts_with("d.t (id = 2) matches no version")), "{found:?}");
 }

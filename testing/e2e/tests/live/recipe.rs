@@ -187,6 +187,10 @@ pub(crate) fn from_the_pumps(site: &mut Site) -> Result<()> {
     expect_refusal(run(dir, &command), "br restore")?;
     br(site, "restore", &dir.join("monday"))?;
     expect_refusal(run(dir, &command.replace(&stop, &too_late)), "again, by the DDL at commit_ts")?;
+    // The range changes this row only after an ALTER.
+    source.sql("UPDATE shop.orders SET note = 'live' WHERE id = 3")?;
+    expect_refusal(run(dir, &command), "shop.orders (id = 3) matches no version")?;
+    source.sql("UPDATE shop.orders SET note = 'c' WHERE id = 3")?;
     let expected_later = expected(site, later_ts)?;
     let expected = expected(site, stop_ts)?;
     kill_after_the_rename(source, dir, &command)?;

@@ -1,0 +1,70 @@
+//! Writes the row changes of a range as changes of the tables that the destination has at its start.
+//!
+//! After a rename or an ALTER, a change has a name and columns that the destination gets only during the restore. The
+//! ids of the table and of its columns still tell which row it is.
+
+use std::collections::{BTreeSet, HashMap};
+
+use binlog_catalog::{ChangeKind, Column, Row, RowChange, SchemaChange, Table, TableKind, TableRef};
+use binlog_changes::TableVersion;
+use binlog_types::TableId;
+
+use super::table::lowercase_name;
+
+/// What the destination has of each table that a DDL of the range has changed.
+#[derive(Debug, Default)]
+pub(super) struct FirstVersions {
+    /// `None`: the later changes of this table say nothing about the destination's rows.
+    tables: HashMap<TableId, Option<TableRef>>,
+    /// The destination's tables in which the range removes or changes rows that cannot be compared.
+    pub(super) partly_compared: BTreeSet<String>,
+}
+
+impl FirstVersions {
+    pub(super) fn follow(&mut self, change: &SchemaChange) {
+        match change {
+            SchemaChange::AlterTable { before, after } | SchemaChange::RenameTable { before, after }
+                if TableVersion::new(before).same_identity(&TableVersion::new(after)) =>
+            {
+                self.tables.entry(before.table.id).or_insert_with(|| Some(before.clone()));
+            }
+            SchemaChange::CreateTable(table) => _ = self.tables.insert(table.table.id, None),
+            SchemaChange::TruncateTable { before, after } => {
+                self.stop_following(before);
+                self.tables.insert(after.table.id, None);
+            }
+            _ => change.tables().into_iter().for_each(|table| self.stop_following(table)),
+        }
+    }
+
+    fn stop_following(&mut self, table: &TableRef) {
+        let first = self.tables.insert(table.table.id, None).unwrap_or_else(|| Some(table.clone()));
+        if let Some(first) = first.filter(|first| first.table.kind == TableKind::Table) {
+            self.partly_compared.insert(lowercase_name(&first.schema, &first.table.name));
+        }
+    }
+
+    /// Returns the change with the destination's name and columns. `None`: it concerns none of the destination's rows.
+    pub(super) fn convert(&self, change: &RowChange) -> Option<RowChange> {
+        let Some(first) = self.tables.get(&change.table.table.id) else { return Some(change.clone()) };
+        let first = first.clone()?;
+        let convert = |row| with_columns_of(&first.table, &change.table.table, row);
+        let kind = match &change.kind {
+            ChangeKind::Insert(row) => ChangeKind::Insert(convert(row)),
+            ChangeKind::Delete(row) => ChangeKind::Delete(convert(row)),
+            ChangeKind::Update { before, after } => {
+                ChangeKind::Update { before: convert(before), after: convert(after) }
+            }
+        };
+        Some(RowChange { table: first, kind })
+    }
+}
+
+/// A column that was dropped gets no value. Neither does a converted one, because TiDB has given it a new id.
+fn with_columns_of(first: &Table, present: &Table, row: &Row) -> Row {
+    let value = |column: &Column| {
+        let position = present.columns.iter().position(|other| other.id == column.id)?;
+        row.get(position)?.clone()
+    };
+    first.columns.iter().map(value).collect()
+}
