@@ -6,9 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use binlog_e2e::checkpoint;
+use binlog_testkit::fixtures::testdata_dir;
 use binlog_testkit::{
     Comparison, DatabaseContents, LoneTidb, Mariadb, SqlClient, SqlServer, TableContents, wait_until,
 };
@@ -16,10 +18,13 @@ use binlog_types::Ts;
 
 use crate::node::Node;
 use crate::scenario::{Name, Outcome, Scenario};
-use crate::site::{PATIENCE, Site, Target, drop_databases};
+use crate::site::{Mode, PATIENCE, Site, Target, drop_databases};
 
 /// A DDL mostly waits, so several scenarios run side by side.
-const THREADS: usize = 3;
+const THREADS: usize = 5;
+pub(crate) const REPLICAS: [&str; 3] = ["MySQL", "MariaDB", "TiDB"];
+/// The programs write with this account, which has only the privileges that the manual names.
+const ACCOUNT: &str = "oracle";
 
 #[derive(Debug, Default)]
 pub(crate) struct Verdict {
@@ -27,6 +32,7 @@ pub(crate) struct Verdict {
     pub(crate) outcome: Outcome,
     /// The tables and views that were equal, summed over the destinations.
     equal: usize,
+    kills: usize,
     /// The tables in doubt, as `DESTINATION DATABASE.TABLE`, and whether they differ.
     pub(crate) doubted: BTreeMap<String, bool>,
 }
@@ -35,6 +41,7 @@ impl Verdict {
     pub(crate) fn add(&mut self, other: Verdict) {
         self.faults.extend(other.faults);
         self.outcome.add(&other.outcome);
+        self.kills += other.kills;
         self.equal += other.equal;
         self.doubted.extend(other.doubted);
     }
@@ -42,9 +49,10 @@ impl Verdict {
     pub(crate) fn counts(&self) -> String {
         let differing = self.doubted.values().filter(|differs| **differs).count();
         format!(
-            "{} statements accepted, {} refused; {} tables and views equal, {} in doubt, of which {differing} differ; {} faults",
+            "{} statements accepted, {} refused; {} kills; {} tables and views equal, {} in doubt, of which {differing} differ; {} faults",
             self.outcome.accepted,
             self.outcome.refused,
+            self.kills,
             self.equal,
             self.doubted.len(),
             self.faults.len()
@@ -89,30 +97,48 @@ impl Contents {
 pub(crate) struct Oracle {
     mariadb: SqlServer,
     tidb: LoneTidb,
+    /// The one of [`REPLICAS`] whose drainer is killed again and again while the scenarios run.
+    pub(crate) killed: Option<&'static str>,
 }
 
 impl Oracle {
     pub(crate) fn start(site: &Site) -> Result<Self> {
-        Ok(Oracle { mariadb: Mariadb::start()?, tidb: LoneTidb::start(&site.programs)? })
+        let oracle =
+            Oracle { mariadb: Mariadb::start()?, tidb: LoneTidb::start(&site.programs)?, killed: None };
+        let privileges = documented_privileges()?;
+        for server in oracle.servers(site) {
+            let account = format!("{ACCOUNT}@'127.0.0.1'");
+            server.sql(&format!(
+                "CREATE USER IF NOT EXISTS {account}; GRANT {privileges} ON *.* TO {account}"
+            ))?;
+        }
+        Ok(oracle)
+    }
+
+    /// In the order of [`REPLICAS`].
+    fn servers(&self, site: &Site) -> [SqlClient; 3] {
+        [site.client(Target::Mysql), *self.mariadb, self.tidb.client]
     }
 
     /// Runs the scenarios, which have different databases. Leaves all servers empty.
     pub(crate) fn judge(&self, site: &mut Site, scenarios: &[Scenario]) -> Result<Verdict> {
         let start = site.source.now()?;
-        let mut servers = vec![("MySQL", site.client(Target::Mysql)), ("MariaDB", *self.mariadb)];
-        if scenarios.iter().all(|scenario| scenario.targets.contains(&Target::Tidb)) {
-            servers.push(("TiDB", self.tidb.client));
+        let mut servers: Vec<_> = REPLICAS.into_iter().zip(self.servers(site)).collect();
+        if !scenarios.iter().all(|scenario| scenario.targets.contains(&Target::Tidb)) {
+            servers.retain(|(place, _)| *place != "TiDB");
         }
         let mut drainers = Vec::new();
         for (_, client) in &servers {
             drainers.push(Node::start("drainer", &site.source.pd_url(), &config(*client, start, scenarios))?);
         }
-        let mut verdict = Verdict { outcome: run_all(site, scenarios)?, ..Verdict::default() };
+        let victim = servers.iter().position(|(place, _)| Some(*place) == self.killed);
+        let mut verdict = run_all(site, scenarios, victim.map(|index| &mut drainers[index]))?;
         let end = site.source.now()?;
         let source = Contents::read(site.source.client())?;
         let replicated = source.clone().replicated(scenarios);
         for ((place, client), drainer) in servers.into_iter().zip(&mut drainers) {
             let mut case = Case::new(place, client, scenarios);
+            case.may_start_inside_a_ddl = Some(place) == self.killed && site.mode == Mode::Binlogs;
             let has_arrived = || checkpoint(&client).is_some_and(|reached| reached >= end.raw());
             loop {
                 wait_until(PATIENCE, || has_arrived() || !drainer.process.is_running());
@@ -140,6 +166,13 @@ impl Oracle {
     }
 }
 
+fn documented_privileges() -> Result<String> {
+    let page = std::fs::read_to_string(testdata_dir().join("../docs/first-replica.md"))?;
+    let privileges =
+        page.lines().find_map(|line| line.strip_prefix("GRANT ")?.strip_suffix(" ON shop.* TO writer;"));
+    Ok(privileges.context("docs/first-replica.md grants nothing to the writer")?.to_owned())
+}
+
 fn config(destination: SqlClient, start: Ts, scenarios: &[Scenario]) -> String {
     let name = |(database, table): &Name| format!("{{ schema = '{database}', table = '{table}' }}");
     let routes = scenarios.iter().flat_map(|scenario| &scenario.routes);
@@ -151,14 +184,14 @@ fn config(destination: SqlClient, start: Ts, scenarios: &[Scenario]) -> String {
         .collect();
     format!(
         "initial-commit-ts = {start}\ndetect-interval = 1\n[syncer]\nworker-count = 4\nroute = [{}]\nignore-table = [{}]\n\
-         to = {{ host = '127.0.0.1', port = {}, user = 'root' }}",
+         to = {{ host = '127.0.0.1', port = {}, user = '{ACCOUNT}' }}",
         routes.join(", "),
         ignored.join(", "),
         destination.port()
     )
 }
 
-fn run_all(site: &Site, scenarios: &[Scenario]) -> Result<Outcome> {
+fn run_all(site: &Site, scenarios: &[Scenario], victim: Option<&mut Node>) -> Result<Verdict> {
     let (next, source) = (AtomicUsize::new(0), &site.source);
     let work = || {
         let mut total = Outcome::default();
@@ -168,11 +201,21 @@ fn run_all(site: &Site, scenarios: &[Scenario]) -> Result<Outcome> {
         anyhow::Ok(total)
     };
     std::thread::scope(|threads| {
-        let mut total = Outcome::default();
-        for thread in [(); THREADS].map(|()| threads.spawn(work)) {
-            total.add(&thread.join().ok().context("a scenario has panicked")??);
+        let mut verdict = Verdict::default();
+        let workers = [(); THREADS].map(|()| threads.spawn(work));
+        let have_ended = || workers.iter().all(|worker| worker.is_finished());
+        if let Some(victim) = victim {
+            let lifetime = || Duration::from_millis(rand::random_range(500..20_000));
+            // A drainer that has stopped by itself stays down, and the caller finds that.
+            while !wait_until(lifetime(), have_ended) && victim.process.is_running() {
+                victim.restart()?;
+                verdict.kills += 1;
+            }
         }
-        Ok(total)
+        for worker in workers {
+            verdict.outcome.add(&worker.join().ok().context("a scenario has panicked")??);
+        }
+        Ok(verdict)
     })
 }
 
@@ -191,7 +234,7 @@ fn restore(
         let mut flags = vec![
             format!("-after-tso={after}"),
             format!("-stop={through}"),
-            format!("-into={}", case.client.url()),
+            format!("-into=mysql://{ACCOUNT}@127.0.0.1:{}", case.client.port()),
         ];
         if !case.stopped.is_empty() {
             flags.extend(
@@ -222,11 +265,20 @@ struct Case<'a> {
     scenarios: &'a [Scenario],
     /// The scenarios that have stopped the program. It goes on without them, so that they hide no other fault.
     stopped: Vec<&'a Scenario>,
+    /// A drainer that starts while a partition is dropped does not know which rows were written during that DDL.
+    may_start_inside_a_ddl: bool,
 }
 
 impl<'a> Case<'a> {
     fn new(place: &'static str, client: SqlClient, scenarios: &'a [Scenario]) -> Self {
-        Case { place, client, doubted: BTreeMap::new(), scenarios, stopped: Vec::new() }
+        Case {
+            place,
+            client,
+            doubted: BTreeMap::new(),
+            scenarios,
+            stopped: Vec::new(),
+            may_start_inside_a_ddl: false,
+        }
     }
 
     fn running(&self) -> impl Iterator<Item = &'a Scenario> {
@@ -294,6 +346,9 @@ impl<'a> Case<'a> {
         for (name, why) in
             self.doubted.iter().filter(|(name, _)| !allowed.contains(*name) && !self.has_stopped(name))
         {
+            if self.may_start_inside_a_ddl && why.contains("during a DDL on partitions") {
+                continue;
+            }
             verdict.faults.push(format!("{place}: in doubt without a reason: {name}: {why}"));
         }
         Ok(())

@@ -10,7 +10,7 @@ use std::ops::Range;
 use anyhow::{Context as _, Result, bail, ensure};
 
 use self::script::scenario_text;
-use crate::oracle::{Oracle, Verdict};
+use crate::oracle::{Oracle, REPLICAS, Verdict};
 use crate::scenario::Scenario;
 use crate::site::{Mode, Site};
 
@@ -28,12 +28,19 @@ fn scenario(seed: u64, mode: Mode) -> Result<Scenario> {
     Scenario::parse(&format!("seed-{seed}"), &scenario_text(seed, mode))
 }
 
+/// The groups of seeds take turns.
+fn killed_replica(seed: u64) -> &'static str {
+    REPLICAS[seed as usize / SEEDS_AT_ONCE % REPLICAS.len()]
+}
+
 /// Runs all seeds. Then shrinks the first one that has failed.
 pub(crate) fn judge_seeds(site: &mut Site) -> Result<()> {
-    let (oracle, seeds) = (Oracle::start(site)?, seeds()?.collect::<Vec<_>>());
+    let mut oracle = Oracle::start(site)?;
+    let seeds: Vec<u64> = seeds()?.collect();
     let (mut total, mut failed) = (Verdict::default(), Vec::new());
     for group in seeds.chunks(SEEDS_AT_ONCE) {
         let scenarios = group.iter().map(|seed| scenario(*seed, site.mode)).collect::<Result<Vec<_>>>()?;
+        oracle.killed = Some(killed_replica(group[0]));
         let verdict = oracle.judge(site, &scenarios)?;
         eprintln!("seeds {group:?}: {verdict}");
         let has_fault = |(_, scenario): &(&u64, &Scenario)| {
@@ -48,6 +55,7 @@ pub(crate) fn judge_seeds(site: &mut Site) -> Result<()> {
     }
     eprintln!("{} seeds: {}", seeds.len(), total.counts());
     if let Some(seed) = failed.first() {
+        oracle.killed = Some(killed_replica(*seed));
         let path = shrink::shrink(site, &oracle, *seed, &scenario_text(*seed, site.mode))?;
         bail!("the seeds {failed:?} fail. {} has the first one, as short as it got", path.display());
     }
