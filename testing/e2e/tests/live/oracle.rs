@@ -120,8 +120,10 @@ impl Oracle {
         [site.client(Target::Mysql), *self.mariadb, self.tidb.client]
     }
 
-    /// Runs the scenarios, which have different databases. Leaves all servers empty.
+    /// Empties all servers, and runs the scenarios, which have different databases.
     pub(crate) fn judge(&self, site: &mut Site, scenarios: &[Scenario]) -> Result<Verdict> {
+        [*self.mariadb, self.tidb.client].iter().try_for_each(drop_databases)?;
+        site.clear()?;
         let start = site.source.now()?;
         let mut servers: Vec<_> = REPLICAS.into_iter().zip(self.servers(site)).collect();
         if !scenarios.iter().all(|scenario| scenario.targets.contains(&Target::Tidb)) {
@@ -160,8 +162,6 @@ impl Oracle {
         }
         drop(drainers);
         restore(site, start, end, scenarios, &source, &mut verdict)?;
-        [*self.mariadb, self.tidb.client].iter().try_for_each(drop_databases)?;
-        site.clear()?;
         Ok(verdict)
     }
 }

@@ -15,11 +15,11 @@ use crate::scenario::Scenario;
 use crate::site::{Mode, Site};
 
 /// These seeds share their drainers. Each has its own databases.
-const SEEDS_AT_ONCE: usize = 10;
+const SEEDS_AT_ONCE: usize = 25;
 
 /// `BINLOG_SEEDS=100..200` names the seeds.
 fn seeds() -> Result<Range<u64>> {
-    let text = std::env::var("BINLOG_SEEDS").unwrap_or_else(|_| "0..20".to_owned());
+    let text = std::env::var("BINLOG_SEEDS").unwrap_or_else(|_| "0..25".to_owned());
     let (first, end) = text.split_once("..").context("BINLOG_SEEDS must be FIRST..END")?;
     Ok(first.parse()?..end.parse()?)
 }
