@@ -206,11 +206,13 @@ pub(crate) fn from_the_pumps(site: &mut Site) -> Result<()> {
     expect_contents(&source, &expected).context("after -continue")?;
 
     wait_for(site, *mariadb)?;
+    // If the drainer compares a table before BR has filled it, its next comparison comes ten minutes later.
     let is_equal = || {
+        std::thread::sleep(Duration::from_secs(5));
         expect_contents(&mariadb, &expected).is_ok() && mariadb.dump_views().ok() == source.dump_views().ok()
     };
     ensure!(
-        wait_until(Duration::from_secs(120), is_equal),
+        wait_until(Duration::from_secs(720), is_equal),
         "{:?}\n{}",
         expect_contents(&mariadb, &expected),
         replica.log()
