@@ -48,7 +48,7 @@ pub enum Error {
     /// The same restore is complete, and a second run may double rows.
     #[error(
         "this restore was completed before, and a second run may double rows. Reparo cannot check all of its result: {why}. \
-         If you have emptied these tables or loaded them again since, add -restart. Otherwise, -continue restores what comes after it"
+         If you have emptied these tables or loaded them again since, add -restart. For later changes, give -continue in place of -full-backup and the start"
     )]
     AlreadyRestored {
         /// Why rows cannot be compared.
@@ -72,6 +72,26 @@ pub enum Error {
     SharedDdl {
         /// What the DDL changes.
         objects: String,
+    },
+    /// A restore into the source cluster does not start where an earlier restore of a table has ended.
+    #[error(
+        "an earlier restore has brought {table} up to commit_ts {through}, and this one does not start there. \
+         For later changes, give -after-tso {through} in place of -full-backup, -continue and the start. \
+         For an earlier moment, drop the table, and take it from the backup again"
+    )]
+    RestoredTable {
+        /// The table.
+        table: String,
+        /// Where the earlier restore has ended.
+        through: CommitTs,
+    },
+    /// An interrupted restore into the source cluster has changed a table, and cannot resume any more.
+    #[error(
+        "an earlier restore has changed {table}, and has not recorded its end. Drop the table, and take it from the backup again"
+    )]
+    PartlyRestoredTable {
+        /// The table.
+        table: String,
     },
     /// A restore into the source cluster would drop a table that a backup has just brought back.
     #[error(

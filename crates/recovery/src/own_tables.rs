@@ -34,6 +34,10 @@ pub(crate) const ACTIONS: OwnTable =
 pub(crate) const SELECTION: OwnTable =
     OwnTable::new(SCHEMA, "selection", "id INT PRIMARY KEY, selection LONGTEXT NOT NULL");
 
+/// How far restores into the source cluster have brought each table. The name has the version of the format.
+pub(crate) const TABLE_POSITIONS: OwnTable =
+    OwnTable::new(SCHEMA, "table_positions_1", "table_id BIGINT PRIMARY KEY, through_ts BIGINT UNSIGNED");
+
 /// The scratch databases of a drill.
 pub(crate) const DRILL: OwnTable = OwnTable::new(SCHEMA, "drill", "name VARCHAR(64) PRIMARY KEY")
     .with_options("CHARACTER SET utf8mb4 COLLATE utf8mb4_bin");

@@ -56,15 +56,7 @@ impl Dropped {
         let databases = session.fetch_texts("SELECT schema_name FROM information_schema.schemata").await?;
         dropped.present_databases =
             databases.into_iter().flatten().flatten().map(|name| name.to_lowercase()).collect();
-        let tables =
-            "SELECT table_schema, table_name, CAST(tidb_table_id AS CHAR) FROM information_schema.tables";
-        for row in session.fetch_texts(tables).await? {
-            if let [Some(database), Some(table), Some(id)] = row.as_slice()
-                && let Ok(id) = id.parse()
-            {
-                dropped.present_tables.insert(name(database, table), TableId(id));
-            }
-        }
+        dropped.present_tables = present_tables(session).await?;
         // The `create_time` of a table does not tell this: TiDB gives the time of its last DDL.
         let is_old = |name: &&Name| !created.contains(*name) && !dropped.made_by_br.contains(*name);
         dropped.old_tables = dropped.present_tables.keys().filter(is_old).cloned().collect();
@@ -75,4 +67,18 @@ impl Dropped {
     pub(super) fn is_empty(&self) -> bool {
         self.databases.is_empty() && self.tables.is_empty() && self.made_by_br.is_empty()
     }
+}
+
+/// The tables and views that a TiDB has now.
+pub(super) async fn present_tables(session: &mut Session) -> Result<BTreeMap<Name, TableId>, Error> {
+    let sql = "SELECT table_schema, table_name, CAST(tidb_table_id AS CHAR) FROM information_schema.tables";
+    let mut tables = BTreeMap::new();
+    for row in session.fetch_texts(sql).await? {
+        if let [Some(database), Some(table), Some(id)] = row.as_slice()
+            && let Ok(id) = id.parse()
+        {
+            tables.insert(name(database, table), TableId(id));
+        }
+    }
+    Ok(tables)
 }

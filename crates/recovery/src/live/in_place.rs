@@ -3,11 +3,13 @@
 use binlog_catalog::{Event, TableFilter};
 use binlog_database::{Destination, Session};
 use binlog_range::CheckedRange;
+use binlog_types::CommitTs;
 
 use super::changed_tables::{ChangedTables, Reason, Selection};
 use super::dropped::{Dropped, Name};
 use super::saved_selection::SavedSelection;
 use super::source::is_source;
+use super::table_positions::{Position, TablePositions};
 use crate::context::Context;
 use crate::error::Error;
 use crate::read_events::read_events;
@@ -52,6 +54,21 @@ impl InPlace {
         settings.range.tables = tables;
         Ok(Some(InPlace { settings, selection }))
     }
+
+    /// Refuses a new restore that would repeat or leave out changes. Call this when the destination is locked, because
+    /// another restore may have ended since [`InPlace::select`].
+    pub(crate) async fn check_start(&self, after: CommitTs) -> Result<(), Error> {
+        let Some(destination) = self.settings.database().filter(|_| !self.settings.restart) else {
+            return Ok(());
+        };
+        TablePositions::read(destination).await?.check_start(&self.selection.tables, after)
+    }
+
+    /// Records how far the selected tables are restored.
+    pub(crate) async fn save_position(&self, position: Position) -> Result<(), Error> {
+        let Some(destination) = self.settings.database() else { return Ok(()) };
+        TablePositions::save(destination, &self.selection.tables, position).await.map_err(Error::own_table)
+    }
 }
 
 async fn interrupted_selection(
@@ -68,18 +85,9 @@ async fn interrupted_selection(
     }
 }
 
-/// The tables of the restore that `-continue` continues. It has created or renamed some, so BR has not made them all.
-async fn continued_tables(settings: &RestoreSettings) -> Result<Vec<Name>, Error> {
-    let Some(destination) = settings.database().filter(|_| settings.continue_last) else {
-        return Ok(Vec::new());
-    };
-    let mut tables = SavedSelection::read(destination).await?.map(|saved| saved.tables).unwrap_or_default();
-    tables.retain(|(database, table)| settings.range.tables.allows(database, table));
-    Ok(tables)
-}
-
 /// A destination that is the source cluster, or may be it.
 struct Source {
+    destination: Destination,
     is_certain: bool,
     dropped: Dropped,
 }
@@ -102,7 +110,8 @@ impl Source {
                 tracing::warn!(%error, "cannot find out which tables the destination has dropped");
                 refusal()
             })?;
-            source = Some(Source { is_certain: is_source.is_some(), dropped });
+            source =
+                Some(Source { destination: destination.clone(), is_certain: is_source.is_some(), dropped });
         }
         session.close().await;
         Ok(source)
@@ -126,11 +135,21 @@ impl Source {
         if !self.is_certain && !changed.has_lived_in(&self.dropped) {
             return Ok(None);
         }
-        let earlier = continued_tables(settings).await?;
-        self.dropped.made_by_br.extend(earlier.iter().cloned());
+        let after = range.requested_range.after;
+        let mut earlier = TablePositions::read(&self.destination).await?;
+        earlier.0.retain(|(database, table), _| settings.range.tables.allows(database, table));
+        // Earlier restores have created or renamed some of their tables, so BR has not made them all.
+        self.dropped.made_by_br.extend(earlier.0.keys().cloned());
         let Selection { mut restored, left_alone } = changed.select(&self.dropped, &settings.range.tables);
-        // The next `-continue` needs them, even if this range does not change them.
-        restored.extend(earlier.into_iter().filter(|name| !left_alone.contains_key(name)));
+        if !settings.restart {
+            earlier.check_start(&restored, after)?;
+        }
+        // These tables advance with the range, even if it does not change them.
+        earlier
+            .0
+            .retain(|name, position| *position == Position::Through(after) && !left_alone.contains_key(name));
+        let continues = !earlier.0.is_empty();
+        restored.extend(earlier.0.into_keys());
         let note = |((database, table), reason): (&Name, &Reason)| {
             format!("LEFT ALONE: {database}.{table}: {}", reason.text())
         };
@@ -142,7 +161,7 @@ impl Source {
         changed.check_drops(&restored, &self.dropped)?;
         changed.check_ddls(&restored, &self.dropped)?;
         let starts_at_backup = settings.backup.is_some() || settings.range.bounds.cluster.is_some();
-        if !starts_at_backup && !settings.continue_last {
+        if !starts_at_backup && !continues {
             changed.check_repeatable(&restored)?;
             notes.push(
                 "note: without -full-backup, reparo has not checked that the backup lies between the start and the stop"

@@ -16,6 +16,7 @@ mod sample;
 mod saved_selection;
 mod source;
 mod table;
+mod table_positions;
 #[cfg(test)]
 mod tests;
 
@@ -36,6 +37,7 @@ use crate::restore::settings::RestoreSettings;
 
 pub(crate) use self::in_place::InPlace;
 pub(crate) use self::source::is_source;
+pub(crate) use self::table_positions::Position;
 
 /// Checks whether a restore into a database would overwrite live data.
 #[derive(Debug)]

@@ -168,3 +168,20 @@ async fn in_place_a_live_double_is_found_behind_an_alter_and_a_rename() {
     let found = check.finish(&mut session).await.unwrap();
     assert!(matches!(&found[..], [row] if row.starts_with("d.t (id = 2) matches no version")), "{found:?}");
 }
+
+#[tokio::test]
+async fn a_table_with_a_frozen_position_takes_only_the_range_that_starts_there() {
+    let server = binlog_testkit::Mariadb::start().unwrap();
+    server.sql(include_str!("../../../../testdata/formats/table-positions-1.sql")).unwrap();
+    let mut session = Session::open(&destination(&server)).await.unwrap();
+    let tables = [("done", 11), ("killed", 12), ("anew", 14)]
+        .map(|(table, id)| (dropped::name("d", table), TableId(id)));
+    let positions = table_positions::TablePositions::of(&mut session, tables.into()).await.unwrap();
+    let check = |table, after| positions.check_start([&dropped::name("d", table)], CommitTs::new(after));
+    check("done", 500).unwrap();
+    check("anew", 1).unwrap();
+    for after in [499, 501] {
+        assert!(check("done", after).unwrap_err().to_string().contains("-after-tso 500"));
+    }
+    assert!(matches!(check("killed", 500), Err(Error::PartlyRestoredTable { .. })));
+}

@@ -18,7 +18,7 @@ use crate::action_log::ActionLog;
 use crate::context::Context;
 use crate::counts::Counts;
 use crate::error::Error;
-use crate::live::{InPlace, LiveDataCheck};
+use crate::live::{InPlace, LiveDataCheck, Position};
 use crate::progress_bar::ProgressBar;
 use crate::read_events::read_batches;
 use crate::summary::Summary;
@@ -69,6 +69,9 @@ pub async fn restore(
     };
     let resume_point = database.as_ref().map(|(_, resume_point)| resume_point);
     let resumed_after = resume_point.filter(|point| point.is_resumed).map(|point| point.after);
+    if let Some(in_place) = in_place.as_ref().filter(|_| resumed_after.is_none()) {
+        Box::pin(in_place.check_start(requested.after)).await?;
+    }
     let earlier_gaps = resume_point.map(|point| point.row.gaps.clone()).unwrap_or_default();
     let first_event_restored = resume_point.is_some_and(ResumePoint::has_first_event);
     // Do not check binlogs that are already restored. They may have been purged since.
@@ -99,6 +102,7 @@ pub async fn restore(
     let mut destination = Box::pin(RestoreOutput::open(settings, database, &checked_range, context)).await?;
     if let (Some(in_place), Some(database)) = (&in_place, settings.database()) {
         Box::pin(in_place.selection.save(database)).await?;
+        Box::pin(in_place.save_position(Position::Unfinished)).await?;
     }
     let doubts = destination.doubts();
     if let Some(range_start) = range_start {
@@ -129,6 +133,13 @@ pub async fn restore(
     summary.add_earlier_gaps(earlier_gaps);
     match result {
         Ok(position) => {
+            if let Some(in_place) = &in_place {
+                // The last DDLs may give tables other ids. A run that is killed after this step still resumes.
+                while destination.is_writing() {
+                    destination.wait_for_progress().await?;
+                }
+                Box::pin(in_place.save_position(Position::Through(position))).await?;
+            }
             Box::pin(destination.finish(position)).await?;
             summary.range.through = position;
             summary.add_doubts(&doubts);

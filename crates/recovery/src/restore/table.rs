@@ -16,7 +16,9 @@ use binlog_types::{ClusterId, CommitTs};
 use tokio::time::{Instant, sleep};
 
 use crate::error::Error;
-use crate::own_tables::{ACTIONS, DRILL, DRILL_LOCK, LOCK_TIMEOUT_SECONDS, RESTORE, UNDO, lock_server};
+use crate::own_tables::{
+    ACTIONS, DRILL, DRILL_LOCK, LOCK_TIMEOUT_SECONDS, RESTORE, TABLE_POSITIONS, UNDO, lock_server,
+};
 
 pub(crate) use self::row::{RestoreRow, Stage, without_backslashes};
 
@@ -193,8 +195,10 @@ impl RestoreTable {
         };
         let rows = self.session.fetch_texts(&sql).await.map_err(Error::own_table)?;
         for name in rows.into_iter().filter_map(|row| row.into_iter().next().flatten()) {
-            let is_of_restore =
-                [UNDO, ACTIONS, DRILL].iter().chain(&LOAD_TABLES).all(|other| other.name != name);
+            let is_of_restore = [UNDO, ACTIONS, DRILL, TABLE_POSITIONS]
+                .iter()
+                .chain(&LOAD_TABLES)
+                .all(|other| other.name != name);
             if is_of_restore && !kept.contains(&name.as_str()) {
                 let table = self.session.quoted_table_name(SCHEMA, &name);
                 self.execute(&format!("DROP TABLE {table}")).await?;

@@ -139,7 +139,11 @@ pub(crate) fn from_the_relay_log(site: &mut Site) -> Result<()> {
     ensure!(summary.contains("LEFT ALONE: kept.t"), "{summary}");
     expect_contents(&source, &expected_at_stop)?;
 
-    restore(&start, &later, "-full-backup backup").map_err(anyhow::Error::msg)?;
+    // The stop was too early. The refusal says where the next restore must start.
+    let refusal = restore(&start, &later, "-full-backup backup").err().context("the range has run twice")?;
+    let end = refusal.split_once("give -after-tso ").and_then(|(_, rest)| rest.split(' ').next());
+    let flag = format!("-after-tso {}", end.context(refusal.clone())?);
+    restore("", &later, &flag).map_err(anyhow::Error::msg)?;
     ensure!(source.sql("SELECT line FROM shop.log ORDER BY 1")? == "1\n2\n");
     Ok(())
 }
@@ -197,9 +201,9 @@ pub(crate) fn from_the_pumps(site: &mut Site) -> Result<()> {
     let summary = run(dir, &command).map_err(anyhow::Error::msg)?;
     ensure!(summary.contains("no gaps") && summary.contains("LEFT ALONE: kept.t"), "{summary}");
     expect_contents(&source, &expected)?;
-    // Whether it is refused or finds its result, a second run changes nothing.
-    let second = run(dir, &command);
-    expect_contents(&source, &expected).with_context(|| format!("after a second run: {second:?}"))?;
+    expect_refusal(run(dir, &command), "but not shop.log")?;
+    expect_refusal(run(dir, &format!("{} -loaded", command.trim())), "an earlier restore has brought")?;
+    expect_contents(&source, &expected).context("after a second run")?;
 
     site.reparo("restore", &["-continue", &format!("-stop={later_ts}"), "-into", &source.url()])?;
     let expected = expected_later;
