@@ -194,7 +194,10 @@ impl ChangedTables {
     /// Adds the missing tables that the backup cannot have, because the range creates them or gives them their names.
     fn add_young_tables(&self, selection: &mut Selection, dropped: &Dropped) {
         let is_young = |name: &Name, selection: &Selection| {
-            selection.left_alone.get(name) == Some(&Reason::Missing) && self.tables[name].is_created
+            let changes = &self.tables[name];
+            // Such as the name under which an online schema change drops the old table.
+            let is_passing = changes.dropped_at.is_some() && !dropped.present_tables.contains_key(name);
+            changes.is_created && (is_passing || selection.left_alone.get(name) == Some(&Reason::Missing))
         };
         let restore = |name: &Name, selection: &mut Selection| {
             selection.left_alone.remove(name);
@@ -254,13 +257,33 @@ impl ChangedTables {
         let is_dropped_later = |database: &String| {
             dropped.databases.contains(database) && !self.dropped_databases.contains(database)
         };
-        let drops = restored.iter().filter_map(|name| Some((self.tables.get(name)?.dropped_at?, name)));
-        match drops.filter(|(_, (database, _))| !is_dropped_later(database)).max() {
+        // In each database, the last DROP is the likely mistake.
+        let mut last_drops = BTreeMap::new();
+        for name @ (database, _) in restored {
+            let Some(commit_ts) = self.tables.get(name).and_then(|changes| changes.dropped_at) else {
+                continue;
+            };
+            if !is_dropped_later(database) && self.loses_backup_with(name, dropped) {
+                let last = last_drops.entry(database).or_insert((commit_ts, name));
+                *last = (commit_ts, name).max(*last);
+            }
+        }
+        match last_drops.into_values().min() {
             Some((commit_ts, (database, table))) => {
                 Err(Error::StopAfterDrop { table: format!("{database}.{table}"), commit_ts })
             }
             None => Ok(()),
         }
+    }
+
+    /// Whether the DROP of `name` removes a table of the backup, and no other table takes its place.
+    fn loses_backup_with(&self, name: &Name, dropped: &Dropped) -> bool {
+        let is_lost = |(earlier_name, changes): (&Name, &Changes)| {
+            dropped.present_tables.contains_key(earlier_name)
+                && !changes.is_created
+                && !changes.ids.is_disjoint(&self.tables[name].ids)
+        };
+        dropped.present_tables.contains_key(name) || self.tables.iter().any(is_lost)
     }
 
     /// Refuses the tables whose changes must not run twice. Call this if the range may start before the backup.
@@ -416,6 +439,31 @@ mod tests {
         assert!(error.to_string().contains("-before 3"), "{error}");
         cluster.databases.clear();
         assert!(matches!(check(SchemaChange::DropTable(old), &cluster), Err(Error::StopAfterDrop { .. })));
+    }
+
+    #[test]
+    fn an_online_schema_change_is_restored_with_its_passing_names() {
+        let rename = |from, to, id| SchemaChange::RenameTable {
+            before: table("live", from, id),
+            after: table("live", to, id),
+        };
+        let drop_old = SchemaChange::DropTable(table("live", "old", 1));
+        let cluster = Dropped {
+            table_ids: [TableId(2)].into(),
+            made_by_br: [name("live", "t")].into(),
+            ..cluster(&[table("live", "t", 11)])
+        };
+        let create = SchemaChange::CreateTable(table("live", "new", 2));
+        let swapped =
+            changed(&[], vec![create, rename("t", "old", 1), rename("new", "t", 2), drop_old.clone()]);
+        let restored = select(&swapped, &cluster).restored;
+        assert_eq!(restored.len(), 3);
+        swapped.check_drops(&restored, &cluster).unwrap();
+        swapped.check_ddls(&restored, &cluster).unwrap();
+
+        let lost = changed(&[], vec![rename("t", "old", 1), drop_old]);
+        let refusal = lost.check_drops(&select(&lost, &cluster).restored, &cluster);
+        assert!(matches!(refusal, Err(Error::StopAfterDrop { .. })));
     }
 
     #[test]

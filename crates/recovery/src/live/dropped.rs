@@ -36,7 +36,8 @@ impl Dropped {
             "SELECT job_type, db_name, table_name, CAST(table_id AS CHAR), IF(query LIKE '/*from(br)*/%', 'br', NULL) \
              FROM information_schema.ddl_jobs \
              WHERE state IN ('done', 'synced') AND UNIX_TIMESTAMP(end_time) >= {second} \
-             AND job_type IN ('drop schema', 'drop table', 'drop view', 'create table', 'create tables', 'create view')"
+             AND job_type IN ('drop schema', 'drop table', 'drop view', 'create table', 'create tables', 'create view') \
+             ORDER BY job_id"
         );
         let mut created = BTreeSet::new();
         for row in session.fetch_texts(&jobs).await? {
@@ -44,8 +45,13 @@ impl Dropped {
             let table = table.as_deref().unwrap_or_default();
             let creations = if by_br.is_some() { &mut dropped.made_by_br } else { &mut created };
             match kind.as_str() {
-                "drop schema" => _ = dropped.databases.insert(database.to_lowercase()),
+                "drop schema" => {
+                    let database = database.to_lowercase();
+                    dropped.made_by_br.retain(|(other, _)| *other != database);
+                    dropped.databases.insert(database);
+                }
                 "drop table" | "drop view" => {
+                    dropped.made_by_br.remove(&name(database, table));
                     dropped.tables.insert(name(database, table));
                     dropped.table_ids.extend(id.iter().filter_map(|id| id.parse().ok()).map(TableId));
                 }
