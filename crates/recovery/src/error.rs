@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use binlog_types::CommitTs;
 
 use crate::condition::ConditionError;
+use crate::live::error::InPlaceError;
 use crate::undo::UndoError;
 
 impl Error {
@@ -54,56 +55,9 @@ pub enum Error {
         /// Why rows cannot be compared.
         why: String,
     },
-    /// A restore into the source cluster may start before the backup, and has changes that must not run twice.
-    #[error(
-        "{tables}: the range has DDL or keyless changes for these, and the backup may have some of them already. \
-         Name the backup with -full-backup, so that the restore starts exactly after it. For a dump, \
-         run `reparo restore -full-backup DIR -loaded`"
-    )]
-    NeedsFullBackup {
-        /// The tables.
-        tables: String,
-    },
-    /// A restore into the source cluster has a DDL that would change a live object, too.
-    #[error(
-        "one DDL of the range changes {objects}, and only a part of that was dropped and exists anew. \
-         Stop before this DDL, or restore into another cluster"
-    )]
-    SharedDdl {
-        /// What the DDL changes.
-        objects: String,
-    },
-    /// A restore into the source cluster does not start where an earlier restore of a table has ended.
-    #[error(
-        "an earlier restore has brought {table} up to commit_ts {through}, and this one does not start there. \
-         For later changes, give -after-tso {through} in place of -full-backup, -continue and the start. \
-         For an earlier moment, drop the table, and take it from the backup again"
-    )]
-    RestoredTable {
-        /// The table.
-        table: String,
-        /// Where the earlier restore has ended.
-        through: CommitTs,
-    },
-    /// An interrupted restore into the source cluster has changed a table, and cannot resume any more.
-    #[error(
-        "an earlier restore has changed {table}, and has not recorded its end. Drop the table, and take it from the backup again"
-    )]
-    PartlyRestoredTable {
-        /// The table.
-        table: String,
-    },
-    /// A restore into the source cluster would drop a table that a backup has just brought back.
-    #[error(
-        "the range drops {table} again, by the DDL at commit_ts {commit_ts}. \
-         Stop before it with -before {commit_ts}, or select the other tables with -db or -table"
-    )]
-    StopAfterDrop {
-        /// The table.
-        table: String,
-        /// The DDL that drops it.
-        commit_ts: CommitTs,
-    },
+    /// Reparo refuses to restore these tables in the source cluster.
+    #[error(transparent)]
+    InPlace(#[from] InPlaceError),
     /// The destination already has a table with a name that `-rename` would create.
     #[error(
         "the destination already has the table {table}. Choose another new name with -rename, or drop that database first. -overwrite-live restores into it"

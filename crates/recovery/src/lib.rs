@@ -71,6 +71,7 @@ pub use error::Error;
 pub use flashback::advice_for_losses;
 pub use flashback::announce_flashback;
 pub use interval::{end_of_interval, parse_interval, start_of_interval};
+pub use live::error::InPlaceError;
 pub use load::{plan_with_backup, restore_with_backup};
 pub use look::bytes_text;
 pub use look::{FollowedKey, LookSettings, LookSummary, find_changes, look};

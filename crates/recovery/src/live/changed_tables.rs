@@ -12,7 +12,7 @@ use binlog_catalog::{Ddl, Event, SchemaChange, TableFilter, TableRef};
 use binlog_types::{CommitTs, TableId};
 
 use super::dropped::{Dropped, Name, name};
-use crate::error::Error;
+use super::error::InPlaceError;
 
 /// How many tables an error names.
 const MAX_NAMES: usize = 10;
@@ -232,20 +232,24 @@ impl ChangedTables {
     }
 
     /// Refuses a DDL that changes both a restored table and something that must stay as it is.
-    pub(super) fn check_ddls(&self, restored: &BTreeSet<Name>, dropped: &Dropped) -> Result<(), Error> {
+    pub(super) fn check_ddls(
+        &self,
+        restored: &BTreeSet<Name>,
+        dropped: &Dropped,
+    ) -> Result<(), InPlaceError> {
         let is_mixed = |group: &&Vec<Name>| {
             group.iter().any(|name| restored.contains(name))
                 && !group.iter().all(|name| restored.contains(name))
         };
         if let Some(group) = self.groups.iter().find(is_mixed) {
-            return Err(Error::SharedDdl { objects: list(group) });
+            return Err(InPlaceError::SharedDdl { objects: list(group) });
         }
         let is_shared = |database: &&String| {
             self.emptied_databases.contains(*database)
                 || self.altered_databases.contains(*database) && !dropped.databases.contains(*database)
         };
         match restored.iter().map(|(database, _)| database).find(is_shared) {
-            Some(database) => Err(Error::SharedDdl { objects: format!("the database {database}") }),
+            Some(database) => Err(InPlaceError::SharedDdl { objects: format!("the database {database}") }),
             None => Ok(()),
         }
     }
@@ -253,7 +257,11 @@ impl ChangedTables {
     /// Refuses a range that has the DROP which the user wants to take back.
     ///
     /// The range may drop a table of a database that is dropped after the stop: the database lacked it at the stop.
-    pub(super) fn check_drops(&self, restored: &BTreeSet<Name>, dropped: &Dropped) -> Result<(), Error> {
+    pub(super) fn check_drops(
+        &self,
+        restored: &BTreeSet<Name>,
+        dropped: &Dropped,
+    ) -> Result<(), InPlaceError> {
         let is_dropped_later = |database: &String| {
             dropped.databases.contains(database) && !self.dropped_databases.contains(database)
         };
@@ -270,7 +278,7 @@ impl ChangedTables {
         }
         match last_drops.into_values().min() {
             Some((commit_ts, (database, table))) => {
-                Err(Error::StopAfterDrop { table: format!("{database}.{table}"), commit_ts })
+                Err(InPlaceError::StopAfterDrop { table: format!("{database}.{table}"), commit_ts })
             }
             None => Ok(()),
         }
@@ -287,13 +295,13 @@ impl ChangedTables {
     }
 
     /// Refuses the tables whose changes must not run twice. Call this if the range may start before the backup.
-    pub(super) fn check_repeatable(&self, restored: &BTreeSet<Name>) -> Result<(), Error> {
+    pub(super) fn check_repeatable(&self, restored: &BTreeSet<Name>) -> Result<(), InPlaceError> {
         let tables = self
             .tables
             .iter()
             .filter(|(name, changes)| changes.needs_exact_start && restored.contains(*name));
         let names: Vec<Name> = tables.map(|(name, _)| name.clone()).collect();
-        if names.is_empty() { Ok(()) } else { Err(Error::NeedsFullBackup { tables: list(&names) }) }
+        if names.is_empty() { Ok(()) } else { Err(InPlaceError::NeedsFullBackup { tables: list(&names) }) }
     }
 }
 
@@ -438,7 +446,10 @@ mod tests {
             check(SchemaChange::DropDatabase { database, tables: vec![old.clone()] }, &cluster).unwrap_err();
         assert!(error.to_string().contains("-before 3"), "{error}");
         cluster.databases.clear();
-        assert!(matches!(check(SchemaChange::DropTable(old), &cluster), Err(Error::StopAfterDrop { .. })));
+        assert!(matches!(
+            check(SchemaChange::DropTable(old), &cluster),
+            Err(InPlaceError::StopAfterDrop { .. })
+        ));
     }
 
     #[test]
@@ -463,7 +474,7 @@ mod tests {
 
         let lost = changed(&[], vec![rename("t", "old", 1), drop_old]);
         let refusal = lost.check_drops(&select(&lost, &cluster).restored, &cluster);
-        assert!(matches!(refusal, Err(Error::StopAfterDrop { .. })));
+        assert!(matches!(refusal, Err(InPlaceError::StopAfterDrop { .. })));
     }
 
     #[test]

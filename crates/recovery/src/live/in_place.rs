@@ -31,8 +31,7 @@ impl InPlace {
     /// `None`: the destination is another server, or the databases get new names.
     ///
     /// # Errors
-    /// [`Error::SourceCluster`] if there is no such table. [`Error::SharedDdl`] and [`Error::NeedsFullBackup`] if they
-    /// cannot be restored safely.
+    /// [`Error::SourceCluster`] if there is no such table. [`Error::InPlace`] if the tables cannot be restored safely.
     pub(crate) async fn select(
         settings: &RestoreSettings,
         range: &mut CheckedRange,
@@ -61,7 +60,7 @@ impl InPlace {
         let Some(destination) = self.settings.database().filter(|_| !self.settings.restart) else {
             return Ok(());
         };
-        TablePositions::read(destination).await?.check_start(&self.selection.tables, after)
+        Ok(TablePositions::read(destination).await?.check_start(&self.selection.tables, after)?)
     }
 
     /// Records how far the selected tables are restored.

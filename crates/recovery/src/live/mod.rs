@@ -10,6 +10,7 @@ mod all_rows;
 mod changed_tables;
 mod compare;
 mod dropped;
+pub(crate) mod error;
 mod first_versions;
 mod in_place;
 mod sample;

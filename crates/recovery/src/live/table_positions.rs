@@ -9,6 +9,7 @@ use binlog_database::{Destination, Session};
 use binlog_types::{CommitTs, TableId};
 
 use super::dropped::{Name, present_tables};
+use super::error::InPlaceError;
 use crate::error::Error;
 use crate::own_tables::TABLE_POSITIONS;
 
@@ -52,13 +53,13 @@ impl TablePositions {
         &self,
         tables: impl IntoIterator<Item = &'a Name>,
         after: CommitTs,
-    ) -> Result<(), Error> {
+    ) -> Result<(), InPlaceError> {
         for name in tables {
             let table = format!("{}.{}", name.0, name.1);
             match self.0.get(name) {
-                Some(Position::Unfinished) => return Err(Error::PartlyRestoredTable { table }),
+                Some(Position::Unfinished) => return Err(InPlaceError::PartlyRestoredTable { table }),
                 Some(&Position::Through(through)) if through != after => {
-                    return Err(Error::RestoredTable { table, through });
+                    return Err(InPlaceError::RestoredTable { table, through });
                 }
                 Some(Position::Through(_)) | None => {}
             }

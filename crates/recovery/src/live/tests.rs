@@ -183,5 +183,5 @@ async fn a_table_with_a_frozen_position_takes_only_the_range_that_starts_there()
     for after in [499, 501] {
         assert!(check("done", after).unwrap_err().to_string().contains("-after-tso 500"));
     }
-    assert!(matches!(check("killed", 500), Err(Error::PartlyRestoredTable { .. })));
+    assert!(matches!(check("killed", 500), Err(error::InPlaceError::PartlyRestoredTable { .. })));
 }
