@@ -33,6 +33,8 @@ pub(crate) struct Verdict {
     /// The tables and views that were equal, summed over the destinations.
     equal: usize,
     kills: usize,
+    /// The tables that differ, and that the source itself calls corrupt. No destination can equal them.
+    corrupt: BTreeSet<String>,
     /// The tables in doubt, as `DESTINATION DATABASE.TABLE`, and whether they differ.
     pub(crate) doubted: BTreeMap<String, bool>,
 }
@@ -41,6 +43,7 @@ impl Verdict {
     pub(crate) fn add(&mut self, other: Verdict) {
         self.faults.extend(other.faults);
         self.outcome.add(&other.outcome);
+        self.corrupt.extend(other.corrupt);
         self.kills += other.kills;
         self.equal += other.equal;
         self.doubted.extend(other.doubted);
@@ -49,12 +52,13 @@ impl Verdict {
     pub(crate) fn counts(&self) -> String {
         let differing = self.doubted.values().filter(|differs| **differs).count();
         format!(
-            "{} statements accepted, {} refused; {} kills; {} tables and views equal, {} in doubt, of which {differing} differ; {} faults",
+            "{} statements accepted, {} refused; {} kills; {} tables and views equal, {} in doubt, of which {differing} differ; corrupt in the source: {:?}; {} faults",
             self.outcome.accepted,
             self.outcome.refused,
             self.kills,
             self.equal,
             self.doubted.len(),
+            self.corrupt,
             self.faults.len()
         )
     }
@@ -146,7 +150,7 @@ impl Oracle {
                 wait_until(PATIENCE, || has_arrived() || !drainer.process.is_running());
                 if has_arrived() {
                     case.doubted = drainer.tables_in_doubt()?;
-                    case.judge(&replicated, &mut verdict)?;
+                    case.judge(site, &replicated, &mut verdict)?;
                     break;
                 }
                 if !case.note_stop(&drainer.process.output(), &mut verdict) {
@@ -248,7 +252,7 @@ fn restore(
                 text.lines().filter_map(|line| line.strip_prefix("IN DOUBT: ")?.split_once(", since "));
             case.doubted = names.map(|(name, why)| (name.to_lowercase(), why.to_owned())).collect();
             ensure!(output.status.success() == case.doubted.is_empty(), "the exit code is wrong:\n{text}");
-            return case.judge(source, verdict);
+            return case.judge(site, source, verdict);
         }
         if !case.note_stop(&text, verdict) {
             return Ok(());
@@ -298,7 +302,7 @@ impl<'a> Case<'a> {
         self.stopped.iter().any(|scenario| scenario.has_database_of(name))
     }
 
-    fn judge(&self, expected: &Contents, verdict: &mut Verdict) -> Result<()> {
+    fn judge(&self, site: &Site, expected: &Contents, verdict: &mut Verdict) -> Result<()> {
         let (place, found) = (self.place, Contents::read(self.client)?);
         let comparison = Comparison::by_types_in(&self.client)?;
         let difference = |name: &Name, expected: Option<&TableContents>, found: Option<&TableContents>| {
@@ -333,6 +337,9 @@ impl<'a> Case<'a> {
                 _ if self.doubted.contains_key(&name.to_lowercase()) => {
                     verdict.doubted.insert(format!("{place} {name}"), difference.is_some());
                 }
+                Some(_) if self.is_corrupt_in_source(site, database, table) => {
+                    _ = verdict.corrupt.insert(name)
+                }
                 Some(difference) => verdict.faults.push(format!("{place}: differs in silence: {difference}")),
                 None => verdict.equal += 1,
             }
@@ -352,6 +359,17 @@ impl<'a> Case<'a> {
             verdict.faults.push(format!("{place}: in doubt without a reason: {name}: {why}"));
         }
         Ok(())
+    }
+
+    /// TiDB 6.7 lets a pessimistic UPDATE give two rows one primary key, if a foreign key cascades from it.
+    fn is_corrupt_in_source(&self, site: &Site, database: &str, table: &str) -> bool {
+        let name = (database.to_owned(), table.to_owned());
+        let mut routes = self.scenarios.iter().flat_map(|scenario| &scenario.routes);
+        let (database, table) =
+            routes.find(|(_, target)| *target == name).map_or(&name, |(source, _)| source);
+        let check =
+            format!("ADMIN CHECK TABLE `{}`.`{}`", database.replace('`', "``"), table.replace('`', "``"));
+        site.source.client().sql(&check).is_err_and(|error| error.to_string().contains("data inconsistency"))
     }
 
     /// Whether a table that this view may read is in doubt.
