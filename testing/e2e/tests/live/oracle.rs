@@ -33,7 +33,7 @@ pub(crate) struct Verdict {
     /// The tables and views that were equal, summed over the destinations.
     equal: usize,
     kills: usize,
-    /// The tables that differ, and that the source itself calls corrupt. No destination can equal them.
+    /// The tables that the source itself calls corrupt. No destination can equal them.
     corrupt: BTreeSet<String>,
     /// The tables in doubt, as `DESTINATION DATABASE.TABLE`, and whether they differ.
     pub(crate) doubted: BTreeMap<String, bool>,
@@ -139,8 +139,8 @@ impl Oracle {
         }
         let victim = servers.iter().position(|(place, _)| Some(*place) == self.killed);
         let mut verdict = run_all(site, scenarios, victim.map(|index| &mut drainers[index]))?;
+        let source = read_source(site.source.client(), &mut verdict)?;
         let end = site.source.now()?;
-        let source = Contents::read(site.source.client())?;
         let replicated = source.clone().replicated(scenarios);
         for ((place, client), drainer) in servers.into_iter().zip(&mut drainers) {
             let mut case = Case::new(place, client, scenarios);
@@ -168,6 +168,25 @@ impl Oracle {
         restore(site, start, end, scenarios, &source, &mut verdict)?;
         Ok(verdict)
     }
+}
+
+/// Empties and names each table that the source calls corrupt when it reads it. There is no right answer for such a table.
+fn read_source(source: SqlClient, verdict: &mut Verdict) -> Result<Contents> {
+    loop {
+        let error = match Contents::read(source) {
+            Err(error) if format!("{error:#}").contains("Data is corrupted") => error,
+            result => return result,
+        };
+        // The outermost context is the name of the table.
+        let name = error.to_string();
+        let (database, table) = name.split_once('.').context("a table without a database")?;
+        source.sql(&format!("SET foreign_key_checks = 0; TRUNCATE TABLE {}", quoted(database, table)))?;
+        ensure!(verdict.corrupt.insert(name), "{error:#}");
+    }
+}
+
+fn quoted(database: &str, table: &str) -> String {
+    format!("`{}`.`{}`", database.replace('`', "``"), table.replace('`', "``"))
 }
 
 fn documented_privileges() -> Result<String> {
@@ -367,8 +386,7 @@ impl<'a> Case<'a> {
         let mut routes = self.scenarios.iter().flat_map(|scenario| &scenario.routes);
         let (database, table) =
             routes.find(|(_, target)| *target == name).map_or(&name, |(source, _)| source);
-        let check =
-            format!("ADMIN CHECK TABLE `{}`.`{}`", database.replace('`', "``"), table.replace('`', "``"));
+        let check = format!("ADMIN CHECK TABLE {}", quoted(database, table));
         site.source.client().sql(&check).is_err_and(|error| error.to_string().contains("data inconsistency"))
     }
 
