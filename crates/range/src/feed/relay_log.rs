@@ -41,7 +41,8 @@ impl RelayLog {
         let after = range.after.max(covered.after);
         let available = Range { after, through: range.through.min(covered.through).max(after) };
         let mut missing = Vec::new();
-        if range.after > CommitTs::ZERO && range.after < covered.after {
+        let starts_too_early = range.after > CommitTs::ZERO && range.after < covered.after;
+        if starts_too_early || range.through <= covered.after {
             let before = Range { after: range.after, through: covered.after.min(range.through) };
             missing.push(self.missing(before, range, "before the start of the relay log"));
         }

@@ -20,7 +20,8 @@ async fn the_log_of_a_running_drainer_restores_each_point() {
     let (mut system, relay_dir) = (System::start("seed", 1).unwrap(), tempfile::tempdir().unwrap());
     let (replica, server) = (Mariadb::start().unwrap(), Mariadb::start().unwrap());
     let dir = relay_dir.path().display();
-    system.syncer = format!("relay = {{ log-dir = '{dir}', max-file-size = 500, retention = '24h' }}");
+    // The retention counts from the commit_ts, and the capture is old.
+    system.syncer = format!("relay = {{ log-dir = '{dir}', max-file-size = 500, retention = '800000h' }}");
     system.start_drainer(&replica).unwrap();
     Replayer::fixture("seed", &system.hosts()).unwrap().run_all(Some(&system.cluster)).await.unwrap();
     system.wait_for_checkpoint(&replica, last_commit_ts("seed"), LIMIT).unwrap();
@@ -47,8 +48,10 @@ fn the_log_of_the_original_is_read_and_stays_as_it_is() {
     fixtures::unpack_drainer_files("relay/seed", relay_dir.path()).unwrap();
     let (before, from) = (files(relay_dir.path()), format!("-data-dir={}", relay_dir.path().display()));
     let reparo = Reparo::into(&server);
-    let refused = reparo.run(None, &[&from, "-start=2026-01-01 00:00:00"]).unwrap_err();
-    assert!(refused.contains("does not cover the range"), "{refused}");
+    for too_early in ["-start=2026-01-01 00:00:00", "-stop=2026-01-01 00:00:00"] {
+        let refused = reparo.run(None, &[&from, too_early]).unwrap_err();
+        assert!(refused.contains("does not cover the range"), "{refused}");
+    }
     // This run of the workload has other timestamps than the capture. It ends with two DROP DATABASE.
     reparo.run(None, &[&from]).unwrap();
     let expected = fixtures::contents("seed", "end").unwrap();
