@@ -296,7 +296,7 @@ impl MySqlSink {
             unsure,
             skip_missing_objects: self.options.skip_ddl_of_missing_objects,
             changes: ddl.changes.clone(),
-            checks_result: dialect.is_tidb(),
+            is_for_tidb: dialect.is_tidb(),
             unchecked_exchange: UncheckedExchange::of(ddl, dialect.kind),
         };
         if let Some(state) = &mut self.saved_state {

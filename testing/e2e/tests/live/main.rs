@@ -11,6 +11,7 @@ mod conversions;
 mod doubts;
 mod generator;
 mod guides;
+mod killed_ddl;
 mod mysql_binlog;
 mod node;
 mod oracle;
@@ -91,6 +92,12 @@ fn main() -> anyhow::Result<ExitCode> {
                 doubts::table_with_a_foreign_key_comes_back,
             ),
             live.trial(mode, "a_slow_commit_is_left_alone", Needs::default(), under_writes::slow_commit),
+            live.trial(
+                mode,
+                "a_killed_ddl_on_partitions_runs_once",
+                Needs::default(),
+                killed_ddl::on_partitions,
+            ),
             live.trial(mode, "ddl_under_writes", Needs::default(), under_writes::ddl),
             live.trial(mode, "reorganize_ddl_under_writes", Needs::default(), under_writes::reorganize),
             live.trial(mode, "mixed_alters_under_writes", Needs::default(), under_writes::mixed_alters),

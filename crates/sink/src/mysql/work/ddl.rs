@@ -9,6 +9,7 @@ use binlog_database::{NotApplied, literal, shorten_sql};
 use binlog_types::{DoubtCause, RecordId, server_message_without_values};
 use sqlx::Row as _;
 
+use super::ddl_history::MarkedDdl;
 use super::ddl_result;
 use crate::ddl::DdlStatement;
 use crate::ddl::doubts::UncheckedExchange;
@@ -33,8 +34,8 @@ pub(crate) struct DdlRun {
     /// See [`crate::SinkOptions::skip_ddl_of_missing_objects`].
     pub(crate) skip_missing_objects: bool,
     pub(crate) changes: Vec<SchemaChange>,
-    /// Whether to compare the new definitions with the source's, because the statements have the user's text.
-    pub(crate) checks_result: bool,
+    /// A TiDB gets the user's text, so the new definitions are compared with the source's.
+    pub(crate) is_for_tidb: bool,
     pub(crate) unchecked_exchange: Option<UncheckedExchange>,
 }
 
@@ -66,7 +67,7 @@ impl DdlRun {
             }
             // A killed run may have ended between the statement and its check.
             let has_run = result? || (unsure && !self.unsure);
-            if has_run && self.checks_result && number + 1 == self.statements.len() as u64 {
+            if has_run && self.is_for_tidb && number + 1 == self.statements.len() as u64 {
                 self.check_result(connection).await?;
             }
             connection.doubts.save().await?;
@@ -143,9 +144,21 @@ impl DdlRun {
         let with_statement = |source| Error::statement(&statement.location, &statement.sql, source);
         let mut retries = Retries::default();
         let mut refusals = Refusals::default();
-        let mut sql = statement.sql.as_str();
+        let marked =
+            MarkedDdl::new(&statement.sql, &self.changes, self.record.commit_ts).filter(|_| self.is_for_tidb);
+        let mut sql = marked.as_ref().map_or(statement.sql.as_str(), |marked| &marked.sql);
         let ignoring_duplicates = sql.replacen("; INSERT INTO ", "; INSERT IGNORE INTO ", 1);
         loop {
+            if let Some(marked) = marked.as_ref().filter(|_| unsure) {
+                match marked.has_run(connection).await {
+                    Ok(true) => return Ok(true),
+                    Ok(false) => {}
+                    Err(error) if classify(&error) == ErrorClass::Permanent => {
+                        self.doubt(connection, "the destination does not say whether a DDL has run twice");
+                    }
+                    Err(error) => return Err(Error::cannot("read the destination's DDL jobs")(error)),
+                }
+            }
             let mut result = match &statement.time_zone {
                 Some(zone) => connection.set_time_zone(zone).await,
                 None => Ok(0),

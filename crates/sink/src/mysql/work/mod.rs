@@ -3,6 +3,7 @@
 pub(crate) mod apply;
 pub(crate) mod bulk_delete;
 pub(crate) mod ddl;
+mod ddl_history;
 mod ddl_result;
 pub(crate) mod job;
 pub(crate) mod mass_delete;
