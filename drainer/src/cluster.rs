@@ -9,7 +9,7 @@ use binlog_types::{ClusterId, SystemClock};
 use tokio::time::timeout;
 
 use crate::Error;
-use crate::settings::Settings;
+use crate::settings::checked::Settings;
 
 /// With a relay log, the source counts as gone if PD names no leader for this long.
 pub(crate) const SOURCE_TIMEOUT: Duration = Duration::from_secs(7);

@@ -19,7 +19,7 @@ use crate::cluster::Cluster;
 use crate::metrics::Metrics;
 use crate::pause::PauseRequest;
 use crate::reader_state::ReaderStateFile;
-use crate::settings::Settings;
+use crate::settings::checked::Settings;
 use crate::table_states::TableStates;
 
 /// A destination that has work for this long without a pause is what the drainer waits for.

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use binlog_types::{CommitTs, utc};
 
-use crate::RelayError;
+use crate::relay::error::RelayError;
 
 /// An error that stops the drainer, or keeps it from starting.
 #[derive(Debug, thiserror::Error)]

@@ -16,52 +16,33 @@
 //! **Invariant:** everything at or below a saved checkpoint was applied, or skipped because a setting or an
 //! operator says so.
 
-mod action_log;
-mod apply;
 mod cluster;
-mod config;
 mod context;
-mod destination;
-mod doubt_guard;
 mod error;
-mod event_filter;
-mod event_rules;
-mod fetch;
-mod first_start;
-mod flags;
 #[cfg(test)]
 mod fuzz;
-mod groups;
-mod http;
-mod imports;
-mod kafka;
+mod membership;
 mod metrics;
-mod mysql_binlog;
 mod mysql_server;
-mod name;
-mod opening;
 mod pause;
 mod process;
-mod pump_discovery;
 mod reader_state;
-mod registrar;
 mod relay;
-mod report;
-mod routes;
+mod replication;
 mod run;
-mod serve;
+mod selection;
+mod serving;
 mod settings;
 mod source;
-mod source_settings;
 mod table_states;
 mod upkeep;
 
-pub use config::{
-    CheckpointConfig, Config, Destination, FilterRule, MigrateRule, Relay, Route, SourceConfig, SourceName,
-    Syncer, TableName,
-};
 pub use error::Error;
-pub use flags::PROGRAM;
 pub use process::main;
 pub use relay::RelayError;
 pub use run::{Drainer, run};
+pub use settings::config::{
+    CheckpointConfig, Config, Destination, FilterRule, MigrateRule, Relay, Route, SourceConfig, SourceName,
+    Syncer, TableName,
+};
+pub use settings::help::PROGRAM;

@@ -15,17 +15,21 @@ use tokio::task::{JoinError, JoinHandle};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::apply::Applier;
 use crate::cluster::{Cluster, SOURCE_TIMEOUT};
 use crate::context::{Context, Requests};
-use crate::destination::Output;
+use crate::membership::action_log;
+use crate::membership::pump_discovery;
+use crate::membership::registrar;
 use crate::metrics::Metrics;
-use crate::opening::{OpenSink, open_sink};
 use crate::reader_state::ReaderStateFile;
-use crate::settings::Settings;
-use crate::{
-    Config, Error, action_log, fetch, mysql_server, pump_discovery, registrar, relay, report, serve,
-};
+use crate::replication::apply::Applier;
+use crate::replication::fetch;
+use crate::replication::opening::{OpenSink, open_sink};
+use crate::serving::listener;
+use crate::serving::report;
+use crate::settings::checked::Settings;
+use crate::settings::destination::Output;
+use crate::{Config, Error, mysql_server, relay};
 
 /// How many decoded batches may wait between the fetching and the applying task. The memory budget limits
 /// them, too.
@@ -180,14 +184,14 @@ impl Drainer {
         if let Some((listener, server)) = mysql_server {
             tokio::spawn(context.stop.clone().run_until_cancelled_owned(mysql_server::run(server, listener)));
         }
-        let listener = serve::Listener { listener, handshake };
+        let listener = listener::Listener { listener, handshake };
         Ok(Self::spawn(context, addr, listener, requests, opened, claims))
     }
 
     fn spawn(
         context: Arc<Context>,
         addr: SocketAddr,
-        listener: serve::Listener,
+        listener: listener::Listener,
         requests: Requests,
         OpenSink { sink, checkpoint, relay, upkeep }: OpenSink,
         claims: Claims,
@@ -209,7 +213,7 @@ impl Drainer {
         let applier = Applier::new(Arc::clone(&context), sink, relay, checkpoint, start_receiver);
         Drainer {
             addr,
-            serving: tokio::spawn(serve::run(Arc::clone(&context), listener, stop_serving.clone())),
+            serving: tokio::spawn(listener::run(Arc::clone(&context), listener, stop_serving.clone())),
             discovery: tokio::spawn(pump_discovery::run(Arc::clone(&context), requests.discovery, members)),
             fetching: tokio::spawn(fetch::run(
                 Arc::clone(&context),

@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
-use crate::name::Name;
+use crate::selection::table_name::Name;
 
 /// The version of this file's format, and of the journal's.
 pub(crate) const VERSION: u32 = 1;

@@ -12,7 +12,7 @@ use super::relation::Relation;
 use super::statement::Words;
 use super::wire::Refusal;
 use crate::context::Context;
-use crate::name::Name;
+use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 use crate::source::schema::Schema;
 

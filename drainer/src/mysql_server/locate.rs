@@ -4,7 +4,7 @@ use binlog_formats::mysql_binlog::{Gtid, Point, Position, find_last};
 use binlog_types::CommitTs;
 
 use crate::context::Context;
-use crate::destination::Output;
+use crate::settings::destination::Output;
 
 /// Describes the end of the last group at or before `place`. This reads up to one whole file.
 pub(crate) fn locate(context: &Context, place: &str) -> Result<serde_json::Value, String> {

@@ -12,7 +12,7 @@ use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, SHA256, digest};
 use ring::rand::{SecureRandom as _, SystemRandom};
 
 use super::wire::{AUTOCOMMIT, UTF8MB4, Wire};
-use crate::mysql_binlog::BinlogSettings;
+use crate::settings::mysql_binlog::BinlogSettings;
 
 const SHA2: &str = "caching_sha2_password";
 const NATIVE: &str = "mysql_native_password";

@@ -28,8 +28,8 @@ use self::server::Server;
 use self::session::Session;
 use self::wire::{Packets, Wire};
 use crate::context::Context;
-use crate::destination::Output;
 use crate::error::{Error, refuse};
+use crate::settings::destination::Output;
 use crate::source::Source;
 use crate::source::failure::Failure;
 

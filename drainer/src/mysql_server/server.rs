@@ -10,7 +10,7 @@ use binlog_types::CommitTs;
 use tokio::sync::Mutex;
 
 use crate::context::Context;
-use crate::mysql_binlog::BinlogSettings;
+use crate::settings::mysql_binlog::BinlogSettings;
 use crate::source::Source;
 use crate::source::failure::Failure;
 

@@ -13,7 +13,7 @@ use super::catalog::Catalog;
 use super::server::Server;
 use super::statement::Select;
 use super::wire::{Refusal, Wire};
-use crate::name::Name;
+use crate::selection::table_name::Name;
 use crate::source::expect_no_ddl;
 use crate::source::failure::Failure;
 

@@ -6,7 +6,7 @@
 use binlog_catalog::sql::{Token, TokenKind, backtick, tokens};
 
 use super::wire::Refusal;
-use crate::name::Name;
+use crate::selection::table_name::Name;
 
 const FORBIDDEN: [&str; 16] = [
     "select",

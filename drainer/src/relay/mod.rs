@@ -13,7 +13,7 @@
 mod blocking;
 #[cfg(test)]
 mod disk_tests;
-mod error;
+pub(crate) mod error;
 mod recovery;
 mod survey;
 #[cfg(test)]

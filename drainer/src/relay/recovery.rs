@@ -18,7 +18,7 @@ use super::error::RelayError;
 use super::survey::Survey;
 use crate::Error;
 use crate::reader_state::ReaderStateFile;
-use crate::settings::Settings;
+use crate::settings::checked::Settings;
 
 /// Applies the events after the checkpoint. Returns the commit_ts at which the destination then equals the source.
 /// Changes no table if the log is incomplete. After a crash, it can run again.

@@ -16,8 +16,8 @@ use parking_lot::Mutex;
 use self::failure::Failure;
 use self::schema::Schema;
 use crate::context::Context;
-use crate::name::Name;
-use crate::source_settings::SourceSettings;
+use crate::selection::table_name::Name;
+use crate::settings::source::SourceSettings;
 
 /// How long TiKV keeps a snapshot for a drainer that has stopped.
 const HOLD_FOR: Duration = Duration::from_secs(3600);

@@ -9,8 +9,8 @@ use binlog_proto::store::ObjectKind;
 use binlog_types::CommitTs;
 
 use super::failure::Failure;
-use crate::name::Name;
-use crate::settings::Settings;
+use crate::selection::table_name::Name;
+use crate::settings::checked::Settings;
 
 #[derive(Debug, Default)]
 pub(crate) struct Schema {

@@ -11,9 +11,9 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
 use crate::context::Context;
-use crate::destination::Output;
-use crate::name::Name;
 use crate::pause::Pause;
+use crate::selection::table_name::Name;
+use crate::settings::destination::Output;
 use crate::source::Source;
 use crate::source::failure::Failure;
 

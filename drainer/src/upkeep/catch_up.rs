@@ -8,8 +8,8 @@ use binlog_types::{CommitTs, Doubt};
 
 use super::access::Access;
 use super::journal::TableCopy;
-use crate::name::Name;
-use crate::routes::Routes;
+use crate::selection::routes::Routes;
+use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 
 const MEMORY_BUDGET: usize = 32 << 20;

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::access::Access;
 use super::progress::{Progress, show};
 use super::{repairs, views};
-use crate::name::Name;
+use crate::selection::table_name::Name;
 use crate::source::expect_no_ddl;
 use crate::source::failure::Failure;
 use crate::source::schema::Schema;

@@ -11,8 +11,8 @@ use binlog_snapshot::{
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 
 use super::access::Access;
-use crate::name::Name;
-use crate::routes::Routes;
+use crate::selection::routes::Routes;
+use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 use crate::source::schema::Schema;
 

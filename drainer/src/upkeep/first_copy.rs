@@ -13,7 +13,7 @@ use super::access::{Access, POLL_INTERVAL};
 use super::journal::{Journal, Selection, Work};
 use super::progress::Progress;
 use super::{definitions, privileges};
-use crate::name::Name;
+use crate::selection::table_name::Name;
 use crate::source::expect_no_ddl;
 use crate::source::failure::Failure;
 use crate::source::schema::{Schema, has_rows};

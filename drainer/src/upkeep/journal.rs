@@ -9,9 +9,9 @@ use binlog_types::{CommitTs, Doubt};
 use serde::{Deserialize, Serialize};
 
 use crate::context::Context;
-use crate::name::Name;
-use crate::routes::Routes;
-use crate::settings::Settings;
+use crate::selection::routes::Routes;
+use crate::selection::table_name::Name;
+use crate::settings::checked::Settings;
 use crate::source::failure::Failure;
 use crate::table_states::{CopyOrder, VERSION, parse_versioned};
 

@@ -28,7 +28,7 @@ use self::access::{Access, POLL_INTERVAL};
 use self::journal::{Journal, Selection, Stage, Work};
 use crate::context::Context;
 use crate::error::Error;
-use crate::name::Name;
+use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 use crate::source::schema::Schema;
 use crate::table_states::{CompareOrder, States};

@@ -8,7 +8,7 @@ use binlog_types::{CommitTs, DoubtCause};
 use super::access::Access;
 use super::journal::Selection;
 use super::{definitions, privileges};
-use crate::name::Name;
+use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 use crate::source::schema::has_rows;
 

@@ -8,9 +8,9 @@ use binlog_sink::ChangeFilter as _;
 
 use super::access::Access;
 use crate::context::Context;
-use crate::destination::Output;
 use crate::error::{Error, refuse};
-use crate::name::Name;
+use crate::selection::table_name::Name;
+use crate::settings::destination::Output;
 use crate::source::failure::Failure;
 use crate::source::schema::{Schema, unknown_table};
 use crate::table_states::{CopyOrder, States, TableState};

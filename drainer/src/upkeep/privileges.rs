@@ -4,7 +4,7 @@ use binlog_catalog::{TableKind, TableRef};
 use binlog_database::{Destination, Grants, Session};
 
 use super::access::Access;
-use crate::name::Name;
+use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 
 const OWN_TABLES: [&str; 6] = ["SELECT", "INSERT", "UPDATE", "DELETE", "CREATE", "DROP"];

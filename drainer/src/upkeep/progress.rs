@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use super::access::POLL_INTERVAL;
 use crate::context::Context;
-use crate::name::Name;
+use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 
 const LOG_INTERVAL: Duration = Duration::from_secs(5);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 
 use super::access::Access;
-use crate::name::Name;
+use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 use crate::table_states::{CopyOrder, TableState};
 

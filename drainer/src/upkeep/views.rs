@@ -13,7 +13,7 @@ use tokio::time::sleep;
 
 use super::access::Access;
 use super::definitions::{Creator, definition};
-use crate::name::Name;
+use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 use crate::source::schema::{Schema, unknown_table};
 

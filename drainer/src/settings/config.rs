@@ -10,7 +10,7 @@ use binlog_cli::shared_flags::{
 use binlog_types::TlsConfig;
 use serde::Deserialize;
 
-use crate::groups::{
+use crate::settings::help_groups::{
     CHECKPOINT, COMPATIBILITY, COPY, DESTINATION, FILTER, HTTP, KAFKA, LOOPBACK, MYSQL_BINLOG, NODE,
     NOT_SUPPORTED, RELAY, ROUTES, SOURCE,
 };

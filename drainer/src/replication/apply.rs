@@ -15,9 +15,9 @@ use tokio::time::Instant;
 
 use crate::Error;
 use crate::context::Context;
-use crate::destination::Output;
 use crate::pause::{Pause, PauseRequest, Tables};
 use crate::relay::{self, Blocking, Ready};
+use crate::settings::destination::Output;
 
 /// The shortest time between two checkpoints, except after a DDL.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
@@ -219,7 +219,8 @@ impl Applier {
             (self.saved.commit_ts, events.last().map_or(through, Event::commit_ts).max(through));
         doubts.extend(self.doubt_missing_binlogs(after));
         doubts.extend(self.context.imports.lock().iter().filter(|import| import.since <= reached).cloned());
-        let checked = crate::doubt_guard::check(&mut self.queue.sink, doubts, events, accepted).await;
+        let checked =
+            crate::replication::doubt_guard::check(&mut self.queue.sink, doubts, events, accepted).await;
         checked.map_err(|source| Error::ApplyFailed { after, source })
     }
 

@@ -15,8 +15,8 @@ use tokio::sync::mpsc;
 
 use crate::Error;
 use crate::context::{Context, NewMembers};
-use crate::destination::Output;
 use crate::reader_state::ReaderStateFile;
+use crate::settings::destination::Output;
 
 /// Runs until the drainer stops, or until the stream fails. Dropping the sender tells the applying task that
 /// there are no more batches.
@@ -59,7 +59,7 @@ async fn fetch(
             }
         }
     };
-    crate::imports::watch(Arc::clone(context), after).await;
+    crate::replication::imports::watch(Arc::clone(context), after).await;
     // A start at the present enters the registry only as a saved checkpoint. See `registrar::check_first_start`.
     if context.settings.initial_commit_ts.is_some() {
         context.set_start_position(after);

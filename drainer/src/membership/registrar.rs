@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use crate::Error;
 use crate::cluster::Cluster;
 use crate::context::Context;
-use crate::settings::Settings;
+use crate::settings::checked::Settings;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -10,9 +10,9 @@ use binlog_pull::MemberStatus;
 use binlog_types::ClusterId;
 
 use crate::context::Context;
-use crate::destination::Output;
-use crate::kafka;
-use crate::settings::Settings;
+use crate::settings::checked::Settings;
+use crate::settings::destination::Output;
+use crate::settings::kafka;
 
 /// A pump that is unreachable for a shorter time may just be restarting.
 const UNREACHABLE_AFTER: Duration = Duration::from_secs(3);

@@ -6,9 +6,9 @@ use binlog_cli::HostPort;
 use binlog_sink::mysql_binlog::Numbering;
 use binlog_types::{ByteSize, CommitTs, TlsConfig};
 
-use crate::config::{Config, Syncer, TableName};
-use crate::destination::decrypt;
 use crate::error::{Error, refuse};
+use crate::settings::config::{Config, Syncer, TableName};
+use crate::settings::destination::decrypt;
 
 const DB_TYPE: &str = "mysql-binlog";
 /// MySQL's own limits for `max_binlog_size`.

@@ -9,7 +9,8 @@ use binlog_sink::{FileDestination, TopicDestination, UploadOptions};
 use binlog_types::{ByteSize, parse_retention};
 
 use crate::error::refuse;
-use crate::{Destination, Error, Syncer, kafka};
+use crate::settings::kafka;
+use crate::{Destination, Error, Syncer};
 
 /// All SQL modes of MySQL and TiDB. [`sql_modes`] drops NO_BACKSLASH_ESCAPES.
 const SQL_MODES: [&str; 28] = [

@@ -11,7 +11,7 @@ use binlog_pull::{EventFilter, filter_event};
 use binlog_sink::{LOOPBACK_MARK_SCHEMA, LOOPBACK_MARK_TABLE};
 use binlog_types::CommitTs;
 
-use crate::event_rules::{EventRules, without_effect};
+use crate::selection::event_rules::{EventRules, without_effect};
 
 #[derive(Clone, Debug)]
 pub(crate) struct EventFilterSettings {
@@ -104,9 +104,9 @@ fn is_marked(txn: &Transaction, channel: i64) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use binlog_catalog::Ddl;
     use std::sync::Arc;
 
+    use binlog_catalog::Ddl;
     use binlog_catalog::{Chunk, ColumnType, RowChange, SchemaChange, TableBuilder, TableRef};
     use binlog_types::{JobId, SchemaVersion, StartTs, TableId};
 

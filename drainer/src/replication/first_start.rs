@@ -8,7 +8,7 @@ use binlog_sink::{Checkpoint, Doubts, Sink};
 use binlog_types::{ClusterId, SchemaVersion};
 
 use crate::Error;
-use crate::settings::Settings;
+use crate::settings::checked::Settings;
 
 /// The schema in which reparo keeps its state. docs/design/restoring.md describes its tables.
 const SCHEMA: &str = "tidb_binlog_reparo";

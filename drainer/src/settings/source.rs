@@ -7,9 +7,9 @@ use binlog_cli::{HostPort, ServerUrl, ServerUrlError};
 use binlog_database::MySqlDestination;
 use binlog_types::{ByteSize, parse_retention};
 
-use crate::config::Config;
-use crate::destination::decrypt;
 use crate::error::{Error, refuse};
+use crate::settings::config::Config;
+use crate::settings::destination::decrypt;
 
 const TIDB_PORT: u16 = 4000;
 

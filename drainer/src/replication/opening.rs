@@ -7,11 +7,14 @@ use binlog_sink::mysql_binlog::{Definitions, Identity, Options};
 use binlog_sink::{Checkpoint, Sink, SinkOptions};
 use binlog_types::CommitTs;
 
+use crate::Error;
 use crate::context::Context;
-use crate::destination::Output;
+use crate::membership::registrar;
 use crate::relay::{self, Blocking, run_blocking};
+use crate::replication::first_start;
+use crate::settings::destination::Output;
+use crate::settings::kafka;
 use crate::upkeep::{self, Upkeep};
-use crate::{Error, first_start, kafka, registrar};
 
 /// What [`open_sink`] returns.
 pub(crate) struct OpenSink {

@@ -13,8 +13,8 @@ use binlog_types::{CommitTs, DoubtCause, SourceGap};
 use serde::Serialize;
 
 use crate::context::Context;
-use crate::name::Name;
-use crate::report;
+use crate::selection::table_name::Name;
+use crate::serving::report;
 use crate::upkeep::orders;
 
 type ArcContext = Arc<Context>;

@@ -12,8 +12,9 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status};
 
+use crate::Error;
 use crate::context::Context;
-use crate::{Error, http};
+use crate::serving::http;
 
 /// A pump's notification is an empty message.
 const MAX_MESSAGE_BYTES: usize = 1 << 10;

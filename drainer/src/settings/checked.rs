@@ -11,15 +11,15 @@ use binlog_sink::{ChangeFilter, LoopbackMarks, RecycleBin, SinkOptions};
 use binlog_types::{ClusterId, CommitTs, NodeId, SystemClock, TlsConfig, capped_seconds, parse_retention};
 use jiff::tz::TimeZone;
 
-use crate::destination::{self, Output};
 use crate::error::refuse;
-use crate::event_filter::EventFilterSettings;
-use crate::event_rules::EventRules;
-use crate::mysql_binlog::BinlogSettings;
-use crate::name::Name;
 use crate::reader_state::AcceptSettings;
-use crate::routes::Routes;
-use crate::source_settings::SourceSettings;
+use crate::selection::event_filter::EventFilterSettings;
+use crate::selection::event_rules::EventRules;
+use crate::selection::routes::Routes;
+use crate::selection::table_name::Name;
+use crate::settings::destination::{self, Output};
+use crate::settings::mysql_binlog::BinlogSettings;
+use crate::settings::source::SourceSettings;
 use crate::{Config, Error, Relay, Syncer, TableName};
 
 const DEFAULT_PORT: u16 = 8249;

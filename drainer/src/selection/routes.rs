@@ -12,9 +12,9 @@ use binlog_catalog::{Database, Ddl, Event, Remarks, SchemaChange, TableRef};
 use binlog_snapshot::TablePair;
 use binlog_types::{Doubt, TableId};
 
-use crate::config::Route;
 use crate::error::{Error, refuse};
-use crate::name::Name;
+use crate::selection::table_name::Name;
+use crate::settings::config::Route;
 
 const MAX_NAME_CHARS: usize = 64;
 

@@ -4,8 +4,8 @@ use binlog_cli::Program;
 use binlog_cli::declare::Section as _;
 use binlog_cli::shared_flags::{LOG, TLS};
 
-use crate::config::Config;
-use crate::groups::{
+use crate::settings::config::Config;
+use crate::settings::help_groups::{
     CHECKPOINT, COMPATIBILITY, COPY, DESTINATION, FILTER, HTTP, KAFKA, LOOPBACK, MYSQL_BINLOG, NODE,
     NOT_SUPPORTED, RELAY, ROUTES, SOURCE,
 };
@@ -60,7 +60,7 @@ mod tests {
     use binlog_cli::EarlyExit;
 
     use super::*;
-    use crate::config::Syncer;
+    use crate::settings::config::Syncer;
 
     fn load(args: &[&str]) -> Result<Config, EarlyExit> {
         PROGRAM.load(args.iter().map(OsString::from), |_| None)
