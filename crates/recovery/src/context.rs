@@ -3,7 +3,7 @@
 use binlog_formats::backup::DumpForm;
 use tokio_util::sync::CancellationToken;
 
-use crate::undo_options::UndoOptions;
+use crate::selection::undo_options::UndoOptions;
 
 /// The surroundings of one task.
 #[derive(Debug, Default)]

@@ -17,79 +17,55 @@
 //! - [`window`]: what can be restored.
 //! - [`drill`]: rehearse a restore.
 
-mod accidents;
-mod action_log;
-mod activity;
 mod advice;
-mod backup;
-mod change_filter;
-mod change_output;
-mod chart;
-mod condition;
+mod bookkeeping;
+mod commands;
 mod context;
-mod counts;
-mod diff;
-mod drill;
 mod error;
-mod error_conversions;
-mod flashback;
 #[cfg(test)]
 mod fuzz;
-mod interval;
-mod live;
-mod load;
-mod look;
-mod masks;
-mod own_tables;
-mod producer;
-mod progress_bar;
-mod prove;
-mod read_events;
-mod restore;
-mod row_text;
-mod summary;
-mod table_copy;
-mod text;
-mod transaction_id;
-mod undo;
-mod undo_options;
-mod window;
+mod output;
+mod reading;
+mod selection;
 
-pub use action_log::ActionLog;
-pub use action_log::{ActionsSettings, actions};
-pub use activity::{Activity, ActivitySettings, DdlSummary, TransactionSummary, activity, deletes_rows};
-pub use advice::source_arguments;
-pub use backup::{BackupReport, BackupSettings, backup};
+pub use advice::flashback::advice_for_losses;
+pub use advice::flashback::announce_flashback;
+pub use advice::loss::Loss;
+pub use advice::shell::source_arguments;
 pub use binlog_changes::MemoryLimits;
-pub use change_output::ChangeFormat;
-pub use condition::{BoundCondition, Condition, ConditionError};
-pub use context::Context;
-pub use counts::{Counts, RowCounts};
-pub use diff::{DiffReport, DiffSettings, diff};
-pub use drill::{DrillReport, DrillSettings, drill};
-pub use error::Error;
-pub use flashback::advice_for_losses;
-pub use flashback::announce_flashback;
-pub use interval::{end_of_interval, parse_interval, start_of_interval};
-pub use live::error::InPlaceError;
-pub use load::{plan_with_backup, restore_with_backup};
-pub use look::bytes_text;
-pub use look::{FollowedKey, LookSettings, LookSummary, find_changes, look};
-pub use masks::Masks;
-pub use progress_bar::with_progress;
-pub use prove::{ProveReport, ProveSettings, TableComparison, TableDigest, prove};
-pub use restore::plan::{Plan, TableChanges, plan};
-pub use restore::run::restore;
-pub use restore::settings::{BackupToLoad, DestinationSettings, RestoreSettings};
-pub use restore::without_stop::allow_if_harmless;
-pub use summary::Summary;
-pub use table_copy::{CopiedTable, TableCopyReport, TableCopySettings, copy_tables};
-pub use text::Format;
-pub use text::open as open_output;
-pub use transaction_id::TransactionId;
-pub use undo::{
-    Conflict, Loss, UndoBuilder, UndoError, UndoPlan, UndoReport, UndoScope, UndoSettings, plan_undo, undo,
-    write_undo_script,
+pub use bookkeeping::action_log::ActionLog;
+pub use bookkeeping::action_log::{ActionsSettings, actions};
+pub use commands::activity::interval::{end_of_interval, parse_interval, start_of_interval};
+pub use commands::activity::{
+    Activity, ActivitySettings, DdlSummary, TransactionSummary, activity, deletes_rows,
 };
-pub use undo_options::UndoOptions;
-pub use window::{BackupWindow, Window, window};
+pub use commands::backup::{BackupReport, BackupSettings, backup};
+pub use commands::diff::{DiffReport, DiffSettings, diff};
+pub use commands::drill::{DrillReport, DrillSettings, drill};
+pub use commands::look::bytes_text;
+pub use commands::look::{FollowedKey, LookSettings, LookSummary, find_changes, look};
+pub use commands::prove::{ProveReport, ProveSettings, TableComparison, TableDigest, prove};
+pub use commands::restore::load::{plan_with_backup, restore_with_backup};
+pub use commands::restore::plan::{Plan, TableChanges, plan};
+pub use commands::restore::run::restore;
+pub use commands::restore::settings::{BackupToLoad, DestinationSettings, RestoreSettings};
+pub use commands::restore::without_stop::allow_if_harmless;
+pub use commands::table_copy::{CopiedTable, TableCopyReport, TableCopySettings, copy_tables};
+pub use commands::undo::{
+    Conflict, UndoBuilder, UndoPlan, UndoReport, UndoScope, UndoSettings, plan_undo, undo, write_undo_script,
+};
+pub use commands::window::{BackupWindow, Window, window};
+pub use context::Context;
+pub use error::Error;
+pub use error::in_place::InPlaceError;
+pub use error::undo::UndoError;
+pub use output::change_output::ChangeFormat;
+pub use output::masks::Masks;
+pub use output::text::Format;
+pub use output::text::open as open_output;
+pub use reading::counts::{Counts, RowCounts};
+pub use reading::progress_bar::with_progress;
+pub use reading::summary::Summary;
+pub use selection::condition::{BoundCondition, Condition, ConditionError};
+pub use selection::transaction_id::TransactionId;
+pub use selection::undo_options::UndoOptions;

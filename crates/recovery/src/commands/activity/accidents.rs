@@ -1,0 +1,94 @@
+//! The accidents in `reparo activity`: finds out which are undone, and describes them.
+
+use std::fmt;
+
+use binlog_catalog::accidents::{Accident, AccidentKind, Detector, Undone};
+use binlog_catalog::{Event, Row, Table, TableFilter};
+use binlog_range::{CheckedRange, RowKey, Selection};
+use binlog_types::{Range, local_time};
+
+use crate::advice::shell::{self, SourceFlags};
+use crate::context::Context;
+use crate::error::Error;
+use crate::reading::read_events::read_events;
+
+/// The text shows so many accidents, and so many are followed through the index. The newest ones count.
+const MAX_ACCIDENTS: usize = 10;
+
+/// Shows the detector what has become of its sampled rows, if the pumps have only counted these changes.
+pub(crate) async fn follow_samples(
+    detector: &mut Detector,
+    source: &CheckedRange,
+    context: &Context,
+) -> Result<(), Error> {
+    let mut searches = Vec::new();
+    for (after, table, rows) in detector.lost_rows() {
+        let name = (table.schema.to_string(), table.table.name.clone());
+        let tables = TableFilter::new(&[], &[name], &[], &[]).unwrap_or_default();
+        let keys: Option<Vec<RowKey>> = rows.into_iter().map(|row| key_of(&table.table, row)).collect();
+        searches.push((
+            Range { after, ..source.range },
+            Selection { tables, keys: keys.unwrap_or_default(), counting: None },
+        ));
+    }
+    searches.sort_by_key(|(range, _)| range.after);
+    for (range, selection) in
+        searches.into_iter().rev().filter(|(range, _)| !range.is_empty()).take(MAX_ACCIDENTS)
+    {
+        let mut reader =
+            source.feed.open_selective_reader(range, selection.tables.clone(), selection).await?;
+        let follow = |event: &Event| {
+            let has_restored = matches!(event, Event::Transaction(txn) if detector.follow(txn) > 0);
+            Ok(!has_restored || detector.lost_rows().any(|(commit_ts, ..)| commit_ts == range.after))
+        };
+        read_events(range, &mut reader, "looking for an undo", context, follow).await?;
+    }
+    Ok(())
+}
+
+fn key_of(table: &Table, row: &Row) -> Option<RowKey> {
+    let text = |offset: usize| row.get(offset)?.as_ref()?.to_text(table.columns.get(offset)?);
+    Some(RowKey {
+        columns: Vec::new(),
+        values: table.key_columns()?.into_iter().map(text).collect::<Option<_>>()?,
+    })
+}
+
+/// The command with which the way back begins. `None`: this source of binlogs has no way.
+pub(crate) fn command(accident: &Accident, source: &SourceFlags) -> Option<String> {
+    match accident.kind {
+        _ if source.is_files => Some(shell::restore(source, accident.record.commit_ts, "")),
+        AccidentKind::DropColumn if source.is_tikv => None,
+        _ => Some(accident.command(&source.to_string())),
+    }
+}
+
+pub(crate) fn write(f: &mut fmt::Formatter<'_>, accidents: &[Accident], source: &SourceFlags) -> fmt::Result {
+    let (earlier, shown) = accidents.split_at(accidents.len().saturating_sub(MAX_ACCIDENTS));
+    match earlier.len() {
+        _ if shown.is_empty() => return Ok(()),
+        0 => writeln!(f, "possible accidents:")?,
+        count => writeln!(f, "possible accidents (-format json has {count} earlier ones):")?,
+    }
+    for accident @ Accident { record, kind, table, rows, undone, .. } in shown {
+        let (commit_ts, what) = (record.commit_ts, kind.name().replace('_', " ").to_uppercase());
+        let rows = if kind.can_be_undone() { format!(" of {rows} rows") } else { String::new() };
+        let state = match undone {
+            Undone::No => "",
+            Undone::Partly => " (partly undone)",
+            Undone::Yes => " (undone)",
+        };
+        writeln!(
+            f,
+            "  {}  commit_ts {commit_ts}  {what}{rows} in {table}{state}",
+            local_time(commit_ts.ts())
+        )?;
+        // The commands for DROP and TRUNCATE end the report.
+        let has_command =
+            *undone != Undone::Yes && (kind.can_be_undone() || *kind == AccidentKind::DropColumn);
+        if let Some(command) = command(accident, source).filter(|_| has_command) {
+            writeln!(f, "    {command}")?;
+        }
+    }
+    Ok(())
+}

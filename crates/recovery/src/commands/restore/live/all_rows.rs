@@ -1,0 +1,160 @@
+//! Compares every changed row of the keyed tables with the destination, however large the range is.
+//!
+//! The range is read in portions. A row is cleared as soon as it has one of its states of any portion. Between the
+//! portions, only the hash of each row's key stays in memory.
+
+use std::collections::BTreeSet;
+
+use binlog_catalog::Event;
+use binlog_database::Session;
+use binlog_range::CheckedRange;
+use binlog_sink::Error as SinkError;
+
+use super::compare::{MAX_DIFFERENCES, ROWS_PER_QUERY, has_no_known_state, have_known_states};
+use super::first_versions::FirstVersions;
+use super::sample::Sample;
+use super::table::{Precision, SampledRow, SampledTable};
+use crate::commands::restore::next_ddl::NextDdlFinder;
+use crate::context::Context;
+use crate::error::Error;
+use crate::reading::counts::Counts;
+use crate::reading::progress_bar::ProgressBar;
+
+/// Further suspects of a table are kept without their text.
+const MAX_DESCRIBED_SUSPECTS: usize = 1000;
+
+/// Describes the rows of the destination that match none of their states in the range.
+pub(super) async fn find_differences(
+    session: &mut Session,
+    range: &CheckedRange,
+    mut check: AllRows,
+    until_next_ddl: bool,
+    context: &Context,
+) -> Result<Vec<String>, Error> {
+    let mut reader = range.open_reader().await?;
+    let (mut progress, mut counts) =
+        (ProgressBar::new(range.range, "comparing all changed rows"), Counts::default());
+    let mut next_ddl_finder = NextDdlFinder::new(until_next_ddl);
+    let position = range.range.after;
+    'range: loop {
+        let batch = tokio::select! {
+            () = context.stopped() => return Err(Error::Interrupted { position, through: range.range.through }),
+            batch = reader.next() => batch?,
+        };
+        for event in &batch.events {
+            if next_ddl_finder.add_event(event) {
+                break 'range;
+            }
+            counts.add(event);
+            check.add_event(session, event).await.map_err(Error::sink(position))?;
+        }
+        progress.update(&counts, None, reader.position());
+        if batch.is_last {
+            break;
+        }
+    }
+    progress.finish();
+    check.finish(session).await.map_err(Error::sink(position))
+}
+
+#[derive(Debug)]
+pub(super) struct AllRows {
+    /// The present portion.
+    sample: Sample,
+    /// `None`: the destination may have any version of a table, so a table is compared only up to its first DDL.
+    first_versions: Option<FirstVersions>,
+}
+
+impl AllRows {
+    pub(super) fn new(existing_tables: BTreeSet<String>) -> Self {
+        AllRows { sample: Sample::new(existing_tables), first_versions: None }
+    }
+
+    /// For tables that a backup has brought back in the source cluster. They have the definitions of the range's start,
+    /// and TiDB's exact values.
+    pub(super) fn in_place(existing_tables: BTreeSet<String>) -> Self {
+        let mut sample = Sample::new(existing_tables);
+        sample.precision = Precision::Exact;
+        AllRows { sample, first_versions: Some(FirstVersions::default()) }
+    }
+
+    pub(super) async fn add_event(&mut self, session: &mut Session, event: &Event) -> Result<(), SinkError> {
+        match event {
+            Event::Ddl(ddl) => match &mut self.first_versions {
+                Some(first_versions) if !ddl.changes.is_empty() => {
+                    ddl.changes.iter().for_each(|change| first_versions.follow(change));
+                }
+                _ => self.sample.add_ddl(ddl),
+            },
+            Event::Transaction(txn) => {
+                for change in txn.changes.iter().filter(|change| change.table.table.key_columns().is_some()) {
+                    if let Some(first_versions) = &self.first_versions {
+                        let Some(change) = first_versions.convert(change) else { continue };
+                        self.sample.add_change(txn.commit_ts, &change);
+                    } else {
+                        self.sample.add_change(txn.commit_ts, change);
+                    }
+                    if self.sample.is_nearly_full() {
+                        self.compare_portion(session).await?;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn compare_portion(&mut self, session: &mut Session) -> Result<(), SinkError> {
+        for table in self.sample.tables.values_mut() {
+            let rows: Vec<(u64, SampledRow)> = table.take_rows().into_iter().collect();
+            for chunk in rows.chunks(ROWS_PER_QUERY) {
+                compare_rows(session, table, chunk).await?;
+            }
+        }
+        self.sample.count_states();
+        Ok(())
+    }
+
+    pub(super) async fn finish(mut self, session: &mut Session) -> Result<Vec<String>, SinkError> {
+        self.compare_portion(session).await?;
+        for table in self.first_versions.iter().flat_map(|versions| &versions.partly_compared) {
+            tracing::warn!(
+                table,
+                "a DDL of the range removes rows of this table, or changes its key. Reparo cannot tell whether somebody \
+                 has written to those rows since the backup was restored"
+            );
+        }
+        let mut differences = Vec::new();
+        for (name, table) in &self.sample.tables {
+            let described: Vec<String> =
+                table.suspects.values().flatten().take(MAX_DIFFERENCES).cloned().collect();
+            if described.is_empty() && !table.suspects.is_empty() {
+                differences
+                    .push(format!("{name}: {} rows match no version in the binlogs", table.suspects.len()));
+            }
+            differences.extend(described);
+        }
+        differences.sort();
+        differences.truncate(MAX_DIFFERENCES);
+        Ok(differences)
+    }
+}
+
+async fn compare_rows(
+    session: &mut Session,
+    table: &mut SampledTable,
+    rows: &[(u64, SampledRow)],
+) -> Result<(), SinkError> {
+    let all: Vec<&SampledRow> = rows.iter().map(|(_, row)| row).collect();
+    let are_all_known = have_known_states(session, table, &all).await?;
+    for (hash, row) in rows {
+        if are_all_known || have_known_states(session, table, &[row]).await? {
+            table.suspects.remove(hash);
+            table.cleared.insert(*hash);
+        } else {
+            let text =
+                (table.suspects.len() < MAX_DESCRIBED_SUSPECTS).then(|| has_no_known_state(table, row));
+            table.suspects.entry(*hash).or_insert(text);
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,489 @@
+//! Decides which tables of a range may be restored into the source cluster itself.
+//!
+//! A table that was never dropped has the changes of the range already, and later ones. Only a table that was dropped
+//! after the stop, and was made anew from a backup, lacks them. But applications drop and create tables, too. So either
+//! BR must have made the table, or the user must name it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use binlog_catalog::ddl::{Statement, Subject};
+use binlog_catalog::sql::tokens;
+use binlog_catalog::{Ddl, Event, SchemaChange, TableFilter, TableRef};
+use binlog_types::{CommitTs, TableId};
+
+use super::dropped::{Dropped, Name, name};
+use crate::error::in_place::InPlaceError;
+
+/// How many tables an error names.
+const MAX_NAMES: usize = 10;
+
+/// What a range does to a table.
+#[derive(Debug, Default)]
+struct Changes {
+    /// The ids that this name has in the range. The original's relay log has none.
+    ids: BTreeSet<TableId>,
+    is_created: bool,
+    /// The DDL that drops the table, if it does not exist at the end of the range.
+    dropped_at: Option<CommitTs>,
+    /// A second run of its changes would not give the same result: it has DDL, or no key.
+    needs_exact_start: bool,
+}
+
+/// The tables that a range changes.
+#[derive(Debug, Default)]
+pub(super) struct ChangedTables {
+    tables: BTreeMap<Name, Changes>,
+    /// The tables of each DDL that has several, and cannot be divided.
+    groups: Vec<Vec<Name>>,
+    created_databases: BTreeSet<String>,
+    altered_databases: BTreeSet<String>,
+    /// Databases that the range drops, and does not create again.
+    dropped_databases: BTreeSet<String>,
+    /// Databases that a DDL drops without naming their tables.
+    emptied_databases: BTreeSet<String>,
+}
+
+/// The result.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Selection {
+    pub(super) restored: BTreeSet<Name>,
+    pub(super) left_alone: BTreeMap<Name, Reason>,
+}
+
+/// Why a table is left alone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reason {
+    NeverDropped,
+    Missing,
+    NotFromBackup,
+}
+
+impl Reason {
+    pub(super) fn text(self) -> &'static str {
+        match self {
+            Reason::NeverDropped => "it was not dropped after the stop, or it came back by FLASHBACK",
+            Reason::Missing => "it was dropped, and does not exist anew",
+            Reason::NotFromBackup => {
+                "it exists anew, but BR has not made it. If it is from the backup, name it with -table"
+            }
+        }
+    }
+}
+
+impl ChangedTables {
+    pub(super) fn add_event(&mut self, event: &Event) {
+        match event {
+            Event::Transaction(txn) => {
+                let same_table = |a: &TableRef, b: &TableRef| {
+                    std::sync::Arc::ptr_eq(&a.table, &b.table) && a.schema == b.schema
+                };
+                for rows in txn.changes.chunk_by(|a, b| same_table(&a.table, &b.table)) {
+                    let table = &rows[0].table;
+                    self.add_table(table).needs_exact_start |= table.table.key_columns().is_none();
+                }
+            }
+            Event::Ddl(ddl) if ddl.changes.is_empty() => self.add_text(ddl),
+            Event::Ddl(ddl) => ddl.changes.iter().for_each(|change| self.add_change(change, ddl.commit_ts)),
+        }
+    }
+
+    fn add_table(&mut self, table: &TableRef) -> &mut Changes {
+        let changes = self.tables.entry(name(&table.schema, &table.table.name)).or_default();
+        changes.ids.insert(table.table.id);
+        changes
+    }
+
+    fn add_change(&mut self, change: &SchemaChange, commit_ts: CommitTs) {
+        let drops = matches!(change, SchemaChange::DropTable(_) | SchemaChange::DropDatabase { .. });
+        for table in change.tables() {
+            let changes = self.add_table(table);
+            changes.needs_exact_start = true;
+            changes.dropped_at = drops.then_some(commit_ts);
+        }
+        match change {
+            SchemaChange::CreateDatabase(database) => {
+                self.dropped_databases.remove(&database.name.to_lowercase());
+                self.created_databases.insert(database.name.to_lowercase());
+            }
+            SchemaChange::DropDatabase { database, .. } => {
+                self.dropped_databases.insert(database.name.to_lowercase());
+            }
+            SchemaChange::AlterDatabase { after, .. } => {
+                _ = self.altered_databases.insert(after.name.to_lowercase())
+            }
+            SchemaChange::CreateTable(table) => self.add_table(table).is_created = true,
+            SchemaChange::RenameTable { before: one, after: other }
+            | SchemaChange::ExchangePartition { partitioned: one, plain: other } => {
+                self.add_table(other).is_created |= matches!(change, SchemaChange::RenameTable { .. });
+                self.groups.push([one, other].map(|table| name(&table.schema, &table.table.name)).into());
+            }
+            _ => {}
+        }
+    }
+
+    /// Adds a DDL of the original's relay log, which has only its text.
+    fn add_text(&mut self, ddl: &Ddl) {
+        let statement = Statement::parse(&ddl.query);
+        let creates = tokens(statement.text).next().is_some_and(|word| word.is_word("create"));
+        let words: Vec<_> = tokens(statement.text).take(2).collect();
+        let drops = matches!(&words[..], [verb, object] if verb.is_word("drop") && !object.is_word("index"));
+        match statement.subject {
+            Subject::Database { name, drop: true } => _ = self.emptied_databases.insert(name.to_lowercase()),
+            Subject::Database { name, .. } if creates => {
+                _ = self.created_databases.insert(name.to_lowercase())
+            }
+            Subject::Database { name, .. } => _ = self.altered_databases.insert(name.to_lowercase()),
+            Subject::Tables(tables) => {
+                let full_name = |(database, table): &(Option<String>, String)| {
+                    name(database.as_deref().unwrap_or(&ddl.schema), table)
+                };
+                let names: Vec<Name> = tables.iter().map(full_name).collect();
+                for name in &names {
+                    let changes = self.tables.entry(name.clone()).or_default();
+                    changes.needs_exact_start = true;
+                    changes.is_created |= creates;
+                    changes.dropped_at = drops.then_some(ddl.commit_ts);
+                }
+                self.groups.push(names);
+            }
+            Subject::Other => {}
+        }
+    }
+
+    /// Sorts the tables by what has happened to them since the stop. `filter` is the user's.
+    pub(super) fn select(&self, dropped: &Dropped, filter: &TableFilter) -> Selection {
+        let lists = filter.lists();
+        let only = |databases, tables| TableFilter::new(databases, tables, &[], &[]).ok();
+        let named_databases = only(&lists.do_dbs, &[]).filter(|_| !lists.do_dbs.is_empty());
+        let named_tables = only(&[], &lists.do_tables).filter(|_| !lists.do_tables.is_empty());
+        let is_named = |(database, table): &Name| {
+            let whole = named_databases.iter().filter(|_| dropped.databases.contains(database));
+            whole.chain(&named_tables).any(|named| named.allows(database, table))
+        };
+        let mut selection = Selection::default();
+        for (name, changes) in &self.tables {
+            // FLASHBACK brings a table back with its id, and with all its changes.
+            let is_old = |id: &TableId| changes.ids.contains(id) || dropped.table_ids.contains(id);
+            let reason = match dropped.present_tables.get(name) {
+                Some(id) if is_old(id) => Some(Reason::NeverDropped),
+                Some(_) if dropped.made_by_br.contains(name) => None,
+                _ if !self.was_dropped(name, dropped) => Some(Reason::NeverDropped),
+                Some(_) if is_named(name) => None,
+                Some(_) => Some(Reason::NotFromBackup),
+                None => Some(Reason::Missing),
+            };
+            match reason {
+                Some(reason) => _ = selection.left_alone.insert(name.clone(), reason),
+                None => _ = selection.restored.insert(name.clone()),
+            }
+        }
+        let has_backup = !selection.restored.is_empty()
+            || dropped.made_by_br.iter().any(|(database, _)| dropped.databases.contains(database));
+        if has_backup {
+            self.add_young_tables(&mut selection, dropped);
+        }
+        selection
+    }
+
+    fn was_dropped(&self, name: &Name, dropped: &Dropped) -> bool {
+        let has_dropped_id =
+            self.tables.get(name).is_some_and(|changes| !changes.ids.is_disjoint(&dropped.table_ids));
+        dropped.databases.contains(&name.0) || dropped.tables.contains(name) || has_dropped_id
+    }
+
+    /// Adds the missing tables that the backup cannot have, because the range creates them or gives them their names.
+    fn add_young_tables(&self, selection: &mut Selection, dropped: &Dropped) {
+        let is_young = |name: &Name, selection: &Selection| {
+            let changes = &self.tables[name];
+            // Such as the name under which an online schema change drops the old table.
+            let is_passing = changes.dropped_at.is_some() && !dropped.present_tables.contains_key(name);
+            changes.is_created && (is_passing || selection.left_alone.get(name) == Some(&Reason::Missing))
+        };
+        let restore = |name: &Name, selection: &mut Selection| {
+            selection.left_alone.remove(name);
+            selection.restored.insert(name.clone());
+        };
+        for name @ (database, _) in self.tables.keys() {
+            let has_database =
+                dropped.present_databases.contains(database) || self.created_databases.contains(database);
+            if is_young(name, selection) && dropped.databases.contains(database) && has_database {
+                restore(name, selection);
+            }
+        }
+        // The groups are in the order of the range, so this follows a chain of renames.
+        for group in &self.groups {
+            if group.iter().any(|name| selection.restored.contains(name)) {
+                for name in group {
+                    if is_young(name, selection) {
+                        restore(name, selection);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Whether the cluster had a table of the range at the stop. One into which a backup was only loaded has none.
+    pub(super) fn has_lived_in(&self, dropped: &Dropped) -> bool {
+        self.tables.keys().any(|name| {
+            dropped.old_tables.contains(name)
+                || dropped.databases.contains(&name.0)
+                || dropped.tables.contains(name)
+        })
+    }
+
+    /// Refuses a DDL that changes both a restored table and something that must stay as it is.
+    pub(super) fn check_ddls(
+        &self,
+        restored: &BTreeSet<Name>,
+        dropped: &Dropped,
+    ) -> Result<(), InPlaceError> {
+        let is_mixed = |group: &&Vec<Name>| {
+            group.iter().any(|name| restored.contains(name))
+                && !group.iter().all(|name| restored.contains(name))
+        };
+        if let Some(group) = self.groups.iter().find(is_mixed) {
+            return Err(InPlaceError::SharedDdl { objects: list(group) });
+        }
+        let is_shared = |database: &&String| {
+            self.emptied_databases.contains(*database)
+                || self.altered_databases.contains(*database) && !dropped.databases.contains(*database)
+        };
+        match restored.iter().map(|(database, _)| database).find(is_shared) {
+            Some(database) => Err(InPlaceError::SharedDdl { objects: format!("the database {database}") }),
+            None => Ok(()),
+        }
+    }
+
+    /// Refuses a range that has the DROP which the user wants to take back.
+    ///
+    /// The range may drop a table of a database that is dropped after the stop: the database lacked it at the stop.
+    pub(super) fn check_drops(
+        &self,
+        restored: &BTreeSet<Name>,
+        dropped: &Dropped,
+    ) -> Result<(), InPlaceError> {
+        let is_dropped_later = |database: &String| {
+            dropped.databases.contains(database) && !self.dropped_databases.contains(database)
+        };
+        // In each database, the last DROP is the likely mistake.
+        let mut last_drops = BTreeMap::new();
+        for name @ (database, _) in restored {
+            let Some(commit_ts) = self.tables.get(name).and_then(|changes| changes.dropped_at) else {
+                continue;
+            };
+            if !is_dropped_later(database) && self.loses_backup_with(name, dropped) {
+                let last = last_drops.entry(database).or_insert((commit_ts, name));
+                *last = (commit_ts, name).max(*last);
+            }
+        }
+        match last_drops.into_values().min() {
+            Some((commit_ts, (database, table))) => {
+                Err(InPlaceError::StopAfterDrop { table: format!("{database}.{table}"), commit_ts })
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Whether the DROP of `name` removes a table of the backup, and no other table takes its place.
+    fn loses_backup_with(&self, name: &Name, dropped: &Dropped) -> bool {
+        let is_lost = |(earlier_name, changes): (&Name, &Changes)| {
+            dropped.present_tables.contains_key(earlier_name)
+                && !changes.is_created
+                && !changes.ids.is_disjoint(&self.tables[name].ids)
+        };
+        dropped.present_tables.contains_key(name) || self.tables.iter().any(is_lost)
+    }
+
+    /// Refuses the tables whose changes must not run twice. Call this if the range may start before the backup.
+    pub(super) fn check_repeatable(&self, restored: &BTreeSet<Name>) -> Result<(), InPlaceError> {
+        let tables = self
+            .tables
+            .iter()
+            .filter(|(name, changes)| changes.needs_exact_start && restored.contains(*name));
+        let names: Vec<Name> = tables.map(|(name, _)| name.clone()).collect();
+        if names.is_empty() { Ok(()) } else { Err(InPlaceError::NeedsFullBackup { tables: list(&names) }) }
+    }
+}
+
+/// The first names, for a message.
+fn list(names: &[Name]) -> String {
+    let shown: Vec<String> =
+        names.iter().take(MAX_NAMES).map(|(database, table)| format!("{database}.{table}")).collect();
+    match names.len() - shown.len() {
+        0 => shown.join(", "),
+        more => format!("{} and {more} more", shown.join(", ")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use binlog_catalog::{ChangeKind, Chunk, ColumnType, RowChange, TableBuilder, Transaction};
+    use binlog_types::{CommitTs, SchemaVersion, StartTs};
+
+    use super::*;
+
+    fn table(database: &str, name: &str, id: i64) -> TableRef {
+        let table =
+            TableBuilder::new(TableId(id), name, SchemaVersion(1)).column("id", ColumnType::int().not_null());
+        let table = if name == "keyless" { table } else { table.primary_key(&["id"]) };
+        TableRef { schema: database.into(), table: Arc::new(table.build()) }
+    }
+
+    fn changed(tables: &[TableRef], ddls: Vec<SchemaChange>) -> ChangedTables {
+        let insert =
+            |table: &TableRef| RowChange { table: table.clone(), kind: ChangeKind::Insert(vec![None]) };
+        let mut changed = ChangedTables::default();
+        changed.add_event(&Event::Transaction(Transaction {
+            start_ts: StartTs::new(1),
+            commit_ts: CommitTs::new(2),
+            schema_version: SchemaVersion(1),
+            chunk: Chunk::default(),
+            changes: tables.iter().map(insert).collect(),
+        }));
+        ddls.iter().for_each(|change| changed.add_change(change, CommitTs::new(3)));
+        changed
+    }
+
+    /// The database `lost` was dropped. `present` has the tables that exist now. BR has made those of `lost` with ids above 10.
+    fn cluster(present: &[TableRef]) -> Dropped {
+        Dropped {
+            databases: ["lost".to_owned()].into(),
+            present_databases: present.iter().map(|table| table.schema.to_string()).collect(),
+            present_tables: present
+                .iter()
+                .map(|table| (name(&table.schema, &table.table.name), table.table.id))
+                .collect(),
+            made_by_br: present
+                .iter()
+                .filter(|table| table.table.id.0 > 10 && &*table.schema == "lost")
+                .map(|table| name(&table.schema, &table.table.name))
+                .collect(),
+            ..Dropped::default()
+        }
+    }
+
+    fn select(changed: &ChangedTables, cluster: &Dropped) -> Selection {
+        changed.select(cluster, &TableFilter::default())
+    }
+
+    #[test]
+    fn only_what_was_dropped_and_exists_anew_is_restored() {
+        let rows = [
+            table("lost", "Anew", 1),
+            table("lost", "back", 2),
+            table("lost", "gone", 3),
+            table("live", "t", 4),
+        ];
+        let changed = changed(&rows, vec![SchemaChange::CreateTable(table("lost", "young", 5))]);
+        // A TRUNCATE has given the live table another id.
+        let selection = select(
+            &changed,
+            &cluster(&[table("lost", "anew", 11), table("lost", "back", 2), table("live", "t", 14)]),
+        );
+        assert_eq!(selection.restored, [name("lost", "anew"), name("lost", "young")].into());
+        let left_alone = [
+            (name("live", "t"), Reason::NeverDropped),
+            (name("lost", "back"), Reason::NeverDropped),
+            (name("lost", "gone"), Reason::Missing),
+        ];
+        assert_eq!(selection.left_alone, left_alone.into());
+        assert!(select(&changed, &cluster(&[table("live", "t", 4)])).restored.is_empty());
+    }
+
+    #[test]
+    fn a_table_that_an_application_has_made_anew_needs_its_name() {
+        let changed = changed(&[table("live", "stage", 1)], Vec::new());
+        let cluster =
+            Dropped { tables: [name("live", "stage")].into(), ..cluster(&[table("live", "stage", 11)]) };
+        let restores = |databases: &[String], tables: &[Name]| {
+            let filter = TableFilter::new(databases, tables, &[], &[]).unwrap();
+            !changed.select(&cluster, &filter).restored.is_empty()
+        };
+        assert!(!restores(&[], &[]) && !restores(&["live".to_owned()], &[]));
+        assert!(restores(&[], &[name("live", "stage")]));
+    }
+
+    #[test]
+    fn a_dropped_table_follows_its_renames() {
+        let rename = |from, to| SchemaChange::RenameTable {
+            before: table("live", from, 1),
+            after: table("live", to, 1),
+        };
+        let changed = changed(&[], vec![rename("c", "b"), rename("b", "a")]);
+        let cluster = Dropped {
+            table_ids: [TableId(1)].into(),
+            made_by_br: [name("live", "c")].into(),
+            ..cluster(&[table("live", "c", 11)])
+        };
+        assert_eq!(select(&changed, &cluster).restored.len(), 3);
+    }
+
+    #[test]
+    fn ddl_and_keyless_rows_need_the_start_of_the_backup() {
+        let rows = [table("lost", "keyed", 1), table("lost", "keyless", 2), table("live", "keyless", 3)];
+        let changed = changed(&rows, vec![SchemaChange::CreateTable(table("lost", "young", 5))]);
+        let restored =
+            select(&changed, &cluster(&[table("lost", "keyed", 11), table("lost", "keyless", 12)])).restored;
+        let error = changed.check_repeatable(&restored).unwrap_err().to_string();
+        assert!(error.starts_with("lost.keyless, lost.young:") && error.contains("-full-backup"), "{error}");
+        changed.check_repeatable(&[name("lost", "keyed")].into()).unwrap();
+    }
+
+    #[test]
+    fn a_stop_after_the_drop_is_refused() {
+        let check = |ddl, cluster: &Dropped| {
+            let changed = changed(&[], vec![ddl]);
+            changed.check_drops(&select(&changed, cluster).restored, cluster)
+        };
+        let old = table("lost", "t", 1);
+        let mut cluster = cluster(&[table("lost", "t", 11)]);
+        check(SchemaChange::DropTable(old.clone()), &cluster).unwrap();
+        // The cluster also lists a DROP that lies in the second of the stop.
+        let database = Arc::new(binlog_catalog::Database { name: "lost".to_owned(), ..Default::default() });
+        let error =
+            check(SchemaChange::DropDatabase { database, tables: vec![old.clone()] }, &cluster).unwrap_err();
+        assert!(error.to_string().contains("-before 3"), "{error}");
+        cluster.databases.clear();
+        assert!(matches!(
+            check(SchemaChange::DropTable(old), &cluster),
+            Err(InPlaceError::StopAfterDrop { .. })
+        ));
+    }
+
+    #[test]
+    fn an_online_schema_change_is_restored_with_its_passing_names() {
+        let rename = |from, to, id| SchemaChange::RenameTable {
+            before: table("live", from, id),
+            after: table("live", to, id),
+        };
+        let drop_old = SchemaChange::DropTable(table("live", "old", 1));
+        let cluster = Dropped {
+            table_ids: [TableId(2)].into(),
+            made_by_br: [name("live", "t")].into(),
+            ..cluster(&[table("live", "t", 11)])
+        };
+        let create = SchemaChange::CreateTable(table("live", "new", 2));
+        let swapped =
+            changed(&[], vec![create, rename("t", "old", 1), rename("new", "t", 2), drop_old.clone()]);
+        let restored = select(&swapped, &cluster).restored;
+        assert_eq!(restored.len(), 3);
+        swapped.check_drops(&restored, &cluster).unwrap();
+        swapped.check_ddls(&restored, &cluster).unwrap();
+
+        let lost = changed(&[], vec![rename("t", "old", 1), drop_old]);
+        let refusal = lost.check_drops(&select(&lost, &cluster).restored, &cluster);
+        assert!(matches!(refusal, Err(InPlaceError::StopAfterDrop { .. })));
+    }
+
+    #[test]
+    fn a_rename_between_a_restored_and_a_live_table_is_refused() {
+        let rename =
+            SchemaChange::RenameTable { before: table("lost", "t", 1), after: table("live", "t", 1) };
+        let (changed, cluster) =
+            (changed(&[], vec![rename]), cluster(&[table("lost", "t", 11), table("live", "t", 1)]));
+        let error = changed.check_ddls(&select(&changed, &cluster).restored, &cluster).unwrap_err();
+        assert!(error.to_string().contains("lost.t, live.t"), "{error}");
+    }
+}

@@ -1,0 +1,198 @@
+//! Prepares a restore into the cluster that the binlogs come from, after its dropped tables were restored from a backup.
+
+use binlog_catalog::{Event, TableFilter};
+use binlog_database::{Destination, Session};
+use binlog_range::CheckedRange;
+use binlog_types::CommitTs;
+
+use super::changed_tables::{ChangedTables, Reason, Selection};
+use super::dropped::{Dropped, Name};
+use super::saved_selection::SavedSelection;
+use super::source::is_source;
+use super::table_positions::{Position, TablePositions};
+use crate::commands::restore::settings::RestoreSettings;
+use crate::commands::restore::state::RestorePreview;
+use crate::context::Context;
+use crate::error::Error;
+use crate::reading::read_events::read_events;
+
+const MAX_LOGGED_NOTES: usize = 20;
+
+/// The part of a restore that may go into the source cluster.
+#[derive(Debug)]
+pub(crate) struct InPlace {
+    /// The settings of the restore, with only the tables that it may change.
+    pub(crate) settings: RestoreSettings,
+    pub(crate) selection: SavedSelection,
+}
+
+impl InPlace {
+    /// Limits the range to the tables that were dropped after it, and exist anew from a backup. Writes nothing.
+    /// `None`: the destination is another server, or the databases get new names.
+    ///
+    /// # Errors
+    /// [`Error::SourceCluster`] if there is no such table. [`Error::InPlace`] if the tables cannot be restored safely.
+    pub(crate) async fn select(
+        settings: &RestoreSettings,
+        range: &mut CheckedRange,
+        context: &Context,
+    ) -> Result<Option<Self>, Error> {
+        let Some(source) = Source::find(settings, range).await? else { return Ok(None) };
+        // A run that was interrupted has changed the tables by which it had decided.
+        let selection = match interrupted_selection(settings, range).await? {
+            Some(selection) => Some(selection),
+            None => source.select(settings, range, context).await?,
+        };
+        let Some(selection) = selection else { return Ok(None) };
+        let patterns: Vec<Name> =
+            selection.tables.iter().map(|(database, table)| (exactly(database), exactly(table))).collect();
+        let tables =
+            TableFilter::new(&[], &patterns, &[], &[]).map_err(|error| Error::Config(error.to_string()))?;
+        range.select_tables(tables.clone());
+        let mut settings = settings.clone();
+        settings.range.tables = tables;
+        Ok(Some(InPlace { settings, selection }))
+    }
+
+    /// Refuses a new restore that would repeat or leave out changes. Call this when the destination is locked, because
+    /// another restore may have ended since [`InPlace::select`].
+    pub(crate) async fn check_start(&self, after: CommitTs) -> Result<(), Error> {
+        let Some(destination) = self.settings.database().filter(|_| !self.settings.restart) else {
+            return Ok(());
+        };
+        Ok(TablePositions::read(destination).await?.check_start(&self.selection.tables, after)?)
+    }
+
+    /// Records how far the selected tables are restored.
+    pub(crate) async fn save_position(&self, position: Position) -> Result<(), Error> {
+        let Some(destination) = self.settings.database() else { return Ok(()) };
+        TablePositions::save(destination, &self.selection.tables, position).await.map_err(Error::own_table)
+    }
+}
+
+async fn interrupted_selection(
+    settings: &RestoreSettings,
+    range: &CheckedRange,
+) -> Result<Option<SavedSelection>, Error> {
+    let (Some(preview), Some(destination)) = (RestorePreview::open(settings).await?, settings.database())
+    else {
+        return Ok(None);
+    };
+    match preview.resume_point(settings, range).await?.0 {
+        Some(_) => SavedSelection::read(destination).await,
+        None => Ok(None),
+    }
+}
+
+/// A destination that is the source cluster, or may be it.
+struct Source {
+    destination: Destination,
+    is_certain: bool,
+    dropped: Dropped,
+}
+
+impl Source {
+    async fn find(settings: &RestoreSettings, range: &CheckedRange) -> Result<Option<Self>, Error> {
+        let is_relay_log = range.feed.is_relay_log();
+        let has_own_rules =
+            !settings.range.renames.is_empty() || settings.range.source.is_files() && !is_relay_log;
+        let Some(destination @ Destination::MySql(_)) = settings.database().filter(|_| !has_own_rules) else {
+            return Ok(None);
+        };
+        let mut session =
+            Session::open(destination).await.map_err(Error::sink(range.requested_range.after))?;
+        let is_source = is_source(&mut session, range.feed.cluster(), &settings.range.cluster.tls).await;
+        let mut source = None;
+        if is_source.unwrap_or(is_relay_log) {
+            let dropped = Dropped::since(&mut session, range.requested_range.through).await;
+            let dropped = dropped.map_err(|error| {
+                tracing::warn!(%error, "cannot find out which tables the destination has dropped");
+                refusal()
+            })?;
+            source =
+                Some(Source { destination: destination.clone(), is_certain: is_source.is_some(), dropped });
+        }
+        session.close().await;
+        Ok(source)
+    }
+
+    /// Reads the range. `None`: the destination turns out to be another cluster.
+    async fn select(
+        mut self,
+        settings: &RestoreSettings,
+        range: &mut CheckedRange,
+        context: &Context,
+    ) -> Result<Option<SavedSelection>, Error> {
+        if self.is_certain && self.dropped.is_empty() {
+            return Err(refusal());
+        }
+        range.check_and_wait(range.requested_range.after, settings.range.allow_gaps).await?;
+        let changed = changed_tables(range, context).await?;
+        // The restore checks the range again.
+        range.range = range.requested_range;
+        range.gaps.clear();
+        if !self.is_certain && !changed.has_lived_in(&self.dropped) {
+            return Ok(None);
+        }
+        let after = range.requested_range.after;
+        let mut earlier = TablePositions::read(&self.destination).await?;
+        earlier.0.retain(|(database, table), _| settings.range.tables.allows(database, table));
+        // Earlier restores have created or renamed some of their tables, so BR has not made them all.
+        self.dropped.made_by_br.extend(earlier.0.keys().cloned());
+        let Selection { mut restored, left_alone } = changed.select(&self.dropped, &settings.range.tables);
+        if !settings.restart {
+            earlier.check_start(&restored, after)?;
+        }
+        // These tables advance with the range, even if it does not change them.
+        earlier
+            .0
+            .retain(|name, position| *position == Position::Through(after) && !left_alone.contains_key(name));
+        let continues = !earlier.0.is_empty();
+        restored.extend(earlier.0.into_keys());
+        let note = |((database, table), reason): (&Name, &Reason)| {
+            format!("LEFT ALONE: {database}.{table}: {}", reason.text())
+        };
+        let mut notes: Vec<String> = left_alone.iter().map(note).collect();
+        if restored.is_empty() {
+            notes.iter().take(MAX_LOGGED_NOTES).for_each(|note| tracing::warn!("{note}"));
+            return Err(refusal());
+        }
+        changed.check_drops(&restored, &self.dropped)?;
+        changed.check_ddls(&restored, &self.dropped)?;
+        let starts_at_backup = settings.backup.is_some() || settings.range.bounds.cluster.is_some();
+        if !starts_at_backup && !continues {
+            changed.check_repeatable(&restored)?;
+            notes.push(
+                "note: without -full-backup, reparo has not checked that the backup lies between the start and the stop"
+                    .to_owned(),
+            );
+        }
+        Ok(Some(SavedSelection::new(restored.into_iter().collect(), notes)))
+    }
+}
+
+fn refusal() -> Error {
+    Error::SourceCluster { databases: "its databases".to_owned() }
+}
+
+async fn changed_tables(range: &CheckedRange, context: &Context) -> Result<ChangedTables, Error> {
+    let mut changed = ChangedTables::default();
+    if !range.range.is_empty() {
+        let each = |event: &Event| {
+            changed.add_event(event);
+            Ok(true)
+        };
+        read_events(range.range, &mut range.open_reader().await?, "finding the tables", context, each)
+            .await?;
+    }
+    Ok(changed)
+}
+
+/// The pattern of a [`TableFilter`] that matches only this name. A leading `~` would begin a regular expression.
+fn exactly(name: &str) -> String {
+    if !name.starts_with('~') {
+        return name.to_owned();
+    }
+    let characters: Vec<String> = name.chars().map(|c| format!("\\x{{{:x}}}", u32::from(c))).collect();
+    format!("~^{}$", characters.concat())
+}

@@ -1,0 +1,71 @@
+//! The tables that a restore into the source cluster has chosen. The destination keeps them, so that the restore can resume.
+
+use binlog_database::{Destination, Session};
+use serde_json::{Value, json};
+
+use super::dropped::Name;
+use crate::bookkeeping::own_tables::SELECTION;
+use crate::error::Error;
+
+const VERSION: u64 = 1;
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct SavedSelection {
+    pub(super) tables: Vec<Name>,
+    /// What the summary says about the other tables.
+    pub(crate) notes: Vec<String>,
+}
+
+impl SavedSelection {
+    pub(super) fn new(tables: Vec<Name>, notes: Vec<String>) -> Self {
+        SavedSelection { tables, notes }
+    }
+
+    fn to_json(&self) -> String {
+        json!({ "notes": self.notes, "tables": self.tables, "version": VERSION }).to_string()
+    }
+
+    fn from_json(text: &str) -> Option<Self> {
+        let mut saved: Value = serde_json::from_str(text).ok()?;
+        let tables = serde_json::from_value(saved.get_mut("tables")?.take()).ok()?;
+        let notes = serde_json::from_value(saved.get_mut("notes")?.take()).ok()?;
+        (saved["version"] == VERSION).then_some(SavedSelection { tables, notes })
+    }
+
+    /// `None`: the interrupted restore has not written a row yet.
+    pub(super) async fn read(destination: &Destination) -> Result<Option<Self>, Error> {
+        let mut session = Session::open(destination).await.map_err(Error::own_table)?;
+        let texts = SELECTION.select_column(&mut session, "selection", "").await;
+        session.close().await;
+        let Some(text) = texts.map_err(Error::own_table)?.pop() else { return Ok(None) };
+        let unreadable = "cannot read which tables the interrupted restore had chosen. Resume it with the reparo that began it";
+        Self::from_json(&text).map(Some).ok_or_else(|| Error::Config(unreadable.to_owned()))
+    }
+
+    /// Call this after the start of the restore is recorded, which removes an earlier selection, and before its first write.
+    pub(crate) async fn save(&self, destination: &Destination) -> Result<(), Error> {
+        let mut session = Session::open(destination).await.map_err(Error::own_table)?;
+        SELECTION.create(&mut session).await.map_err(Error::own_table)?;
+        let values = format!("1, {}", session.text_literal(&self.to_json()));
+        SELECTION.replace(&mut session, &values).await.map_err(Error::own_table)?;
+        session.close().await;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn version_1_is_read_and_written() {
+        let frozen = include_str!("../../../../../../testdata/formats/selection-1.json").trim_end();
+        let selection = SavedSelection::new(
+            vec![("shop".to_owned(), "orders".to_owned())],
+            vec!["LEFT ALONE: kept.t".to_owned()],
+        );
+        assert_eq!(selection.to_json(), frozen);
+        assert_eq!(SavedSelection::from_json(frozen), Some(selection));
+        assert_eq!(SavedSelection::from_json(&frozen.replace(":1}", ":2}")), None);
+    }
+}

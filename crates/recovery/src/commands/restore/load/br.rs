@@ -1,0 +1,61 @@
+//! The command with which BR restores a backup.
+
+use binlog_bucket::Location;
+use binlog_database::Session;
+use binlog_range::RequiredNames;
+
+use crate::advice::shell::quoted;
+
+/// Returns the `br restore` command for the backup in `dir`. `selected` holds the databases and tables that the user
+/// named.
+pub(super) async fn restore_command(
+    dir: &Location,
+    selected: &RequiredNames,
+    session: &mut Session,
+) -> String {
+    let sql = "SELECT INSTANCE FROM information_schema.CLUSTER_INFO WHERE TYPE = 'pd'";
+    let hosts = match session.fetch_texts(sql).await {
+        Ok(rows) => rows.into_iter().filter_map(|row| row.into_iter().next().flatten()).collect(),
+        Err(error) => {
+            tracing::debug!(%error, "the destination does not say where its PD is");
+            Vec::new()
+        }
+    };
+    command(dir, selected, &hosts)
+}
+
+fn command(dir: &Location, selected: &RequiredNames, hosts: &[String]) -> String {
+    let pd = if hosts.is_empty() { "PD_HOST:2379".to_owned() } else { hosts.join(",") };
+    let storage = quoted(&match dir.bucket() {
+        Some(bucket) => bucket.url().to_string(),
+        None => {
+            let path = std::path::absolute(dir.path()).unwrap_or_else(|_| dir.path().to_owned());
+            format!("local://{}", path.display())
+        }
+    });
+    let mut command = format!("br restore full --pd {pd} --storage {storage}");
+    let databases = selected.databases.iter().map(|database| format!("{database}.*"));
+    for pattern in databases.chain(selected.tables.iter().cloned()) {
+        command.push_str(&format!(" --filter {}", quoted(&pattern)));
+    }
+    command
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_command_names_what_is_selected() {
+        let none = RequiredNames::default();
+        assert_eq!(
+            command(&Location::local("/b/it's"), &none, &[]),
+            "br restore full --pd PD_HOST:2379 --storage 'local:///b/it'\\''s'"
+        );
+        let some = RequiredNames { databases: vec!["shop".to_owned()], tables: vec!["crm.o*".to_owned()] };
+        assert_eq!(
+            command(&Location::local("/b"), &some, &["a:1".to_owned(), "b:2".to_owned()]),
+            "br restore full --pd a:1,b:2 --storage local:///b --filter 'shop.*' --filter 'crm.o*'"
+        );
+    }
+}

@@ -1,0 +1,138 @@
+//! Collects the changes of a range, and what happened to the same rows afterwards.
+
+use binlog_catalog::{Ddl, Event, RowChange, SchemaChange, Transaction};
+use binlog_changes::{MemoryLimits, NetChangeBuilder, RowHistories};
+use binlog_types::{CommitTs, StartTs};
+
+use super::history::Role;
+use super::plan::{PlanRows, UndoPlan};
+use super::report::UndoReport;
+use super::rows::Rules;
+use super::selector::{Selector, UndoScope, record_of};
+use super::tables::FollowedTables;
+use crate::advice::loss::Loss;
+use crate::error::Error;
+use crate::selection::transaction_id::TransactionId;
+
+#[derive(Debug)]
+enum Collector {
+    Histories(RowHistories),
+    Net(NetChangeBuilder),
+}
+
+/// Builds an [`UndoPlan`] from the events of the range and all later events.
+#[derive(Debug)]
+pub struct UndoBuilder {
+    pub(super) selector: Selector,
+    pub(super) rules: Rules,
+    /// The transactions of the scope of which nothing was selected so far.
+    pub(super) unseen_transactions: Vec<TransactionId>,
+    rows: Collector,
+    tables: FollowedTables,
+    pub(super) report: UndoReport,
+}
+
+impl UndoBuilder {
+    /// Starts without any events.
+    pub fn new(scope: UndoScope, limits: MemoryLimits) -> Self {
+        Self::with(scope, Collector::Histories(RowHistories::new(&limits)))
+    }
+
+    /// Keeps only the net change of each row. That takes less space if rows change often, but knows neither columns nor
+    /// later transactions.
+    pub(crate) fn with_net_changes(scope: UndoScope, limits: MemoryLimits) -> Self {
+        Self::with(scope, Collector::Net(NetChangeBuilder::new(limits)))
+    }
+
+    fn with(scope: UndoScope, rows: Collector) -> Self {
+        UndoBuilder {
+            rules: Rules { overwrite_conflicts: scope.overwrite_conflicts, ..Rules::default() },
+            unseen_transactions: scope.transactions.clone(),
+            rows,
+            tables: FollowedTables::default(),
+            report: UndoReport::new(scope.range),
+            selector: Selector::new(scope, &[]),
+        }
+    }
+
+    /// Adds an event. Call this in the order of the stream.
+    ///
+    /// # Errors
+    /// If temporary files cannot be written, or the condition names a column that a table lacks.
+    pub fn add_event(&mut self, event: &Event) -> Result<(), Error> {
+        match event {
+            Event::Ddl(ddl) => {
+                let is_in_range = self.selector.selects_ddl(ddl);
+                if is_in_range {
+                    self.mark_seen(ddl.start_ts, ddl.commit_ts);
+                    self.add_unknown_losses(ddl);
+                }
+                self.tables.add_ddl(ddl, is_in_range, &self.selector.filter, &mut self.report);
+                Ok(())
+            }
+            Event::Transaction(txn) => {
+                self.selector.begin(txn);
+                txn.changes.iter().try_for_each(|change| self.add_change(txn, change))
+            }
+        }
+    }
+
+    fn add_change(&mut self, txn: &Transaction, change: &RowChange) -> Result<(), Error> {
+        let role = self.selector.role(txn, change)?;
+        let is_selected = role == Role::Selected;
+        if is_selected {
+            self.report.add_selected(txn.commit_ts);
+            self.mark_seen(txn.start_ts, txn.commit_ts);
+        }
+        self.tables.add_change(change, is_selected);
+        match &mut self.rows {
+            _ if !self.tables.follows(change.table.table.id) => {}
+            Collector::Histories(rows) => rows.add(record_of(txn), change, role as u8, is_selected)?,
+            Collector::Net(rows) => rows.add_change(txn.commit_ts, change, is_selected)?,
+        }
+        Ok(())
+    }
+
+    /// If a range begins with a DROP DATABASE, the reader starts with the schema after it, and does not know the tables.
+    /// They are lost all the same.
+    fn add_unknown_losses(&mut self, ddl: &Ddl) {
+        let is_first = self.report.selected_changes == 0 && self.report.ddls.is_empty();
+        for change in ddl.changes.iter().filter(|_| is_first) {
+            if let SchemaChange::DropDatabase { database, tables } = change
+                && tables.is_empty()
+                && self.selector.filter.needs_database(&database.name)
+            {
+                let (table, cause) = (
+                    crate::advice::flashback::full_name(&database.name, "*"),
+                    "was dropped with its database",
+                );
+                self.report.losses.push(Loss { table, cause, commit_ts: ddl.commit_ts });
+            }
+        }
+    }
+
+    fn mark_seen(&mut self, start_ts: StartTs, commit_ts: CommitTs) {
+        self.unseen_transactions.retain(|id| !id.names(start_ts, commit_ts));
+    }
+
+    /// Plans the undo. All events up to `through` must have been added.
+    ///
+    /// # Errors
+    /// If temporary files cannot be read.
+    pub fn finish(mut self, through: CommitTs) -> Result<UndoPlan, Error> {
+        // If the range has no start, only `-txn` or `-where` tell when the mistake was.
+        self.report.restore_before = match (self.selector.range.after, self.report.first_selected) {
+            (CommitTs::ZERO, first) => first.filter(|_| !self.selector.change_filter.selects_all()),
+            (after, _) => Some(after.ts().next().into()),
+        };
+        self.report.conflicts_through = through;
+        self.tables.add_notes(&mut self.report);
+        self.rules.has_unseen_run = !self.selector.unseen_runs.is_empty();
+        self.report.included_dependents = self.selector.dependents.into_iter().collect();
+        let rows = match self.rows {
+            Collector::Histories(rows) => PlanRows::Histories(rows),
+            Collector::Net(rows) => PlanRows::Net(rows.finish()?),
+        };
+        UndoPlan::new(rows, self.tables, self.report, self.rules)
+    }
+}
