@@ -22,7 +22,7 @@ use crate::retention::archive::control::ArchiveControl;
 use crate::retention::run_time::RunTime;
 use crate::serving::budget::Budget;
 use crate::settings::checked::Settings;
-use crate::writing::resolver::OutcomeClient;
+use crate::writing::resolver::outcome_client::OutcomeClient;
 use crate::writing::watermark::WatermarkNotifier;
 
 /// The state of a running pump.

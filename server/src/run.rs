@@ -36,7 +36,8 @@ use crate::serving::sockets::{bind, listen_on_socket};
 use crate::settings::checked::Settings;
 use crate::settings::config::Config;
 use crate::takeover::Takeover;
-use crate::writing::resolver::{self, OutcomeClient};
+use crate::writing::resolver;
+use crate::writing::resolver::outcome_client::OutcomeClient;
 use crate::writing::watermark::WatermarkNotifier;
 use crate::writing::{capture, indexer, schema_follower, timestamps};
 

@@ -8,7 +8,7 @@ use super::column::{DefaultFor, column_definition};
 use super::dialect::Dialect;
 use super::hidden_key;
 use super::innodb_limits::{Adjustments, prefix_lengths};
-use super::partition::partition_clause;
+use super::partition::definition::partition_clause;
 use super::supported_parts::{supported_indexes, visible_columns};
 use crate::warn_once::WarnOnce;
 

@@ -7,14 +7,14 @@
 //! - HASH
 //! - KEY over integers, decimals and times. TiDB hashes other types in a form that SQL cannot compute.
 
-mod definition;
+pub(super) mod definition;
 
 use binlog_catalog::sql::{Token, tokens};
 use binlog_catalog::{Column, Table, TableRef, tp};
 use binlog_database::names::{backtick, double_quote, mysql_table, sqlite_table_name};
 
+pub(crate) use self::definition::PartitionText;
 use self::definition::{HASH, KEY, LIST, MAXVALUE, PartitionDefinition, PartitionInfo, RANGE};
-pub(crate) use self::definition::{PartitionText, partition_clause};
 use super::sqlite::is_wide_number;
 use super::supported_parts::visible_columns;
 use crate::sql::names::TableName;

@@ -29,11 +29,10 @@ use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, sleep};
 
 use self::other_pumps::Location;
+use self::outcome_client::OutcomeClient;
 use self::schedule::{HOPELESS_AFTER, OutcomeQuery, OutcomeReply, Schedule};
 use crate::context::SharedContext;
 use crate::writing::store_writer::StoreWriter;
-
-pub(crate) use self::outcome_client::OutcomeClient;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// The maximum number of unresolved prewrites per check. The oldest come first, because they hold back the watermark.

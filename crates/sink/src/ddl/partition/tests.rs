@@ -115,6 +115,6 @@ fn the_clause_has_each_partition_by_its_name() {
     ] {
         let json = format!(r#"{{"partition":{{{partition}}}}}"#);
         let table = Table { partitioned: true, json: json.into(), ..Table::default() };
-        assert_eq!(partition_clause(&table).unwrap(), expected);
+        assert_eq!(definition::partition_clause(&table).unwrap(), expected);
     }
 }
