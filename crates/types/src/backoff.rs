@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use backon::{BackoffBuilder as _, ExponentialBackoff, ExponentialBuilder};
-
 /// Pauses that double up to a maximum, without an end. The caller waits, and decides when to give up.
 ///
 /// ```
@@ -16,26 +14,26 @@ use backon::{BackoffBuilder as _, ExponentialBackoff, ExponentialBuilder};
 /// ```
 #[derive(Debug)]
 pub struct Backoff {
-    policy: ExponentialBuilder,
-    pauses: ExponentialBackoff,
+    first: Duration,
+    max: Duration,
+    next: Duration,
 }
 
 impl Backoff {
     /// Begins with the pause `first`.
     pub fn new(first: Duration, max: Duration) -> Self {
-        let policy = ExponentialBuilder::new().with_min_delay(first).with_max_delay(max).without_max_times();
-        Backoff { policy, pauses: policy.build() }
+        Backoff { first, max, next: first }
     }
 
     /// Returns how long to wait now.
     pub fn next_pause(&mut self) -> Duration {
-        // The library multiplies as `f32`, which is a few nanoseconds off.
-        let seconds = self.pauses.next().unwrap_or_default().as_secs_f64();
-        Duration::from_millis((seconds * 1000.0).round() as u64)
+        let pause = self.next.min(self.max);
+        self.next = pause.saturating_mul(2);
+        pause
     }
 
     /// Begins again with the first pause. Call it when an attempt has made progress.
     pub fn reset(&mut self) {
-        self.pauses = self.policy.build();
+        self.next = self.first;
     }
 }

@@ -3,11 +3,10 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use backon::{ExponentialBuilder, Retryable as _};
 use binlog_cluster::{NameLease, NodeKind, NodeState, NodeStatus};
 use binlog_proto::binlog::NotifyReq;
 use binlog_proto::binlog::cistern_client::CisternClient;
-use binlog_types::{CommitTs, REGISTRATION_TS_KEY, Range, TlsConfig, Ts};
+use binlog_types::{Backoff, CommitTs, REGISTRATION_TS_KEY, Range, TlsConfig, Ts};
 use futures::future::join_all;
 use tokio::time::{sleep, timeout};
 
@@ -20,6 +19,7 @@ use crate::takeover;
 /// The timeout for notifying one drainer, including retries.
 const NOTIFY_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_NOTIFY_ATTEMPTS: usize = 3;
+const FIRST_NOTIFY_PAUSE: Duration = Duration::from_secs(1);
 /// Drainers read the registry at least this often. After this time, even a drainer that missed the notification has
 /// discovered this pump, or waits for the registry.
 const DRAINERS_POLL_INTERVAL: Duration = Duration::from_secs(12);
@@ -188,8 +188,14 @@ async fn notify_drainers(context: &SharedContext) -> bool {
 }
 
 async fn notify(security: &TlsConfig, host: &str) -> Result<(), String> {
-    let policy = ExponentialBuilder::new().with_max_times(MAX_NOTIFY_ATTEMPTS - 1);
-    (|| notify_once(security, host)).retry(policy).sleep(sleep).await
+    let mut backoff = Backoff::new(FIRST_NOTIFY_PAUSE, NOTIFY_TIMEOUT);
+    for _ in 1..MAX_NOTIFY_ATTEMPTS {
+        if notify_once(security, host).await.is_ok() {
+            return Ok(());
+        }
+        sleep(backoff.next_pause()).await;
+    }
+    notify_once(security, host).await
 }
 
 async fn notify_once(security: &TlsConfig, host: &str) -> Result<(), String> {
