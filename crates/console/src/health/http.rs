@@ -1,18 +1,13 @@
 //! Sends an HTTP request to a node, with TLS if a CA is set.
 
-use std::error::Error;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_cli::{HostPort, tls};
+use binlog_cli::{HostPort, send_http, tls};
 use binlog_types::{TlsConfig, Ts};
-use http_body_util::{BodyExt as _, Empty, Limited};
 use hyper::body::Bytes;
-use hyper::client::conn::http1;
-use hyper::{Method, Request, StatusCode, header};
-use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncWrite};
+use hyper::{Method, Request, Response, StatusCode, header};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -23,12 +18,8 @@ use tokio_rustls::rustls::{self, CertificateError, ClientConfig, RootCertStore};
 use crate::health::certificate;
 use crate::health::failure::{Cause, Failure};
 
-/// A longer answer is a failure. The metrics of TiDB are the longest answer.
-const MAX_BODY_BYTES: usize = 16 << 20;
 /// How long to try whether a server that failed speaks the other protocol.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
-
-type AnyError = Box<dyn Error + Send + Sync>;
 
 /// Sends each request on a new connection. The caller limits the time.
 #[derive(Clone, Debug, Default)]
@@ -53,6 +44,15 @@ pub struct Reply {
 }
 
 impl Reply {
+    fn of(response: Response<Bytes>) -> Self {
+        let (head, body) = response.into_parts();
+        let date = head.headers.get(header::DATE);
+        let parser = jiff::fmt::rfc2822::DateTimeParser::new();
+        let date = date.and_then(|date| parser.parse_timestamp(date.as_bytes()).ok());
+        let date_millis = date.map(|date| date.as_millisecond());
+        Reply { status: head.status, body, date_millis, certificate_expiry: None }
+    }
+
     /// The body, if the request for `path` has succeeded.
     pub(crate) fn success(&self, path: &str) -> Result<&[u8], Failure> {
         match self.status.is_success() {
@@ -72,16 +72,16 @@ impl HttpClient {
         if let Some(token) = &self.token {
             request = request.header(header::AUTHORIZATION, format!("Bearer {token}"));
         }
-        let request = request.body(Empty::new()).map_err(|_| bad_address(host))?;
+        let request = request.body(Bytes::new()).map_err(|_| bad_address(host))?;
         let tcp = connect(host).await?;
         if !self.tls.is_on() {
-            let result = exchange(tcp, request).await;
+            let result = send_http(tcp, request).await.map(Reply::of);
             // Servers in Go answer a request without TLS with this code.
             let is_doubtful = result.as_ref().map_or(true, |reply| reply.status == StatusCode::BAD_REQUEST);
             if is_doubtful && probe(speaks_tls(host)).await {
                 return Err(Failure::new(Cause::NeedsTls, "it speaks TLS, but no -ssl-ca is given"));
             }
-            return result.map_err(|error| Failure::other(text_with_causes(&*error)));
+            return result.map_err(Failure::other);
         }
         let config = tls::http_client_config(&self.tls).map_err(Failure::other)?;
         let stream = match handshake(config, host, tcp).await {
@@ -91,11 +91,10 @@ impl HttpClient {
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
         let certificate_expiry = chain.first().and_then(certificate::expiry);
         // With TLS 1.3, a server refuses the client's certificate after the client has finished the handshake.
-        let reply = exchange(stream, request).await.map_err(|error| {
-            let text = text_with_causes(&*error);
-            Failure::new(Cause::NotAdmitted, format!("it gives no answer after the TLS handshake: {text}"))
+        let response = send_http(stream, request).await.map_err(|error| {
+            Failure::new(Cause::NotAdmitted, format!("it gives no answer after the TLS handshake: {error}"))
         })?;
-        Ok(Reply { certificate_expiry, ..reply })
+        Ok(Reply { certificate_expiry, ..Reply::of(response) })
     }
 }
 
@@ -154,37 +153,6 @@ async fn speaks_tls(host: &str) -> Option<()> {
 
 /// Sends a request without TLS, and therefore without the token.
 async fn speaks_plain_http(host: &str) -> Option<()> {
-    let request = Request::get("/version").header(header::HOST, host).body(Empty::new()).ok()?;
-    exchange(connect(host).await.ok()?, request).await.ok().map(|_| ())
-}
-
-async fn exchange<S>(stream: S, request: Request<Empty<Bytes>>) -> Result<Reply, AnyError>
-where
-    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-    let read_reply = async {
-        let (head, body) = sender.send_request(request).await?.into_parts();
-        let date = head.headers.get(header::DATE);
-        let parser = jiff::fmt::rfc2822::DateTimeParser::new();
-        let date = date.and_then(|date| parser.parse_timestamp(date.as_bytes()).ok());
-        let body = Limited::new(body, MAX_BODY_BYTES).collect().await?.to_bytes();
-        let date_millis = date.map(|date| date.as_millisecond());
-        Ok::<_, AnyError>(Reply { status: head.status, body, date_millis, certificate_expiry: None })
-    };
-    // The connection must be polled, too: it does the reading and writing. It may end before the body is read.
-    let mut connection = std::pin::pin!(connection);
-    let mut read_reply = std::pin::pin!(read_reply);
-    tokio::select! {
-        reply = &mut read_reply => reply,
-        ended = &mut connection => {
-            ended?;
-            read_reply.await
-        }
-    }
-}
-
-fn text_with_causes(error: &(dyn Error + 'static)) -> String {
-    let chain = std::iter::successors(Some(error), |error| (*error).source());
-    chain.map(ToString::to_string).collect::<Vec<_>>().join(": ")
+    let request = Request::get("/version").header(header::HOST, host).body(Bytes::new()).ok()?;
+    send_http(connect(host).await.ok()?, request).await.ok().map(|_| ())
 }
