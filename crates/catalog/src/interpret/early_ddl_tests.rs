@@ -1,11 +1,12 @@
 //! Tests for rows that are written while a DDL runs.
 
+use binlog_types::DoubtCause;
 use serde_json::json;
 
 use super::tests::{database, ddl, dml, event, interpret, job, job_with_json, row, spec, table};
 use super::*;
 use crate::encode::{insert_row, update_row};
-use crate::meta::{JobSpec, JobStep, job_json, objects_of_job, parse_table};
+use crate::meta::{JobSpec, JobStep, job_json, job_type, objects_of_job, parse_table};
 use crate::{ChangeKind, ColumnType, Row, SchemaChange, Table, TableBuilder, Value};
 
 /// The job that takes effect at version 3, and ends at version 5 with the timestamp 50.

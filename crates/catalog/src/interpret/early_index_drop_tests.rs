@@ -9,7 +9,7 @@ use super::large_tests::InMemory;
 use super::tests::{DB, database, ddl, dml, event, interpret, job, row};
 use super::*;
 use crate::encode::insert_row;
-use crate::meta::{enforced_indexes_object, table_json, table_object};
+use crate::meta::{enforced_indexes_object, job_type, table_json, table_object};
 use crate::{ColumnType, SchemaChange, Table, TableBuilder};
 
 const INITIAL: i64 = 2;

@@ -7,6 +7,7 @@
 
 mod ahead;
 mod ddl;
+mod ddl_record;
 mod early_ddl;
 mod early_index_drop;
 mod large;
@@ -28,15 +29,14 @@ use std::collections::HashSet;
 
 use binlog_proto::PrewriteBody;
 use binlog_proto::store::SchemaObject;
-use binlog_types::{CommitTs, Doubt, DoubtCause, JobId, SchemaVersion, StartTs, TableId};
+use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, TableId};
 
-use crate::ddl_text::is_setval;
-use crate::meta::{Job, Notice, job_type};
+use crate::meta::Notice;
 use crate::{Chunk, Ddl, Error, Event, SchemaHistory, TableRef, Transaction};
 use ahead::DecodedAhead;
 use plans::Plans;
 use recent_writes::PartitionWrites;
-use state::{RemovedTable, State};
+use state::State;
 use table_selection::TableSelection;
 
 pub use large::{InterpretedLarge, LargeTransaction};
@@ -109,14 +109,6 @@ impl Interpreted {
         Interpreted::Skipped(SkipReason::NoEffect(why.into()))
     }
 }
-
-/// The schema state in the early binlog of a DROP COLUMN, which TiDB writes before the job is done.
-const DELETE_ONLY: i32 = 1;
-
-/// How many schema versions to keep behind the current one. A row's schema version may lag by up to this many.
-const HISTORY_BEHIND: i64 = 1024;
-/// Delete old schema versions after this many DDLs. That visits all tables, so it happens less often if there are many.
-const FORGET_EVERY: usize = 256;
 
 /// Interprets the records of a stream, and tracks the schema at its position.
 #[derive(Debug)]
@@ -259,161 +251,6 @@ impl Interpreter {
         })))
     }
 
-    fn interpret_ddl(
-        &mut self,
-        start_ts: StartTs,
-        commit_ts: CommitTs,
-        body: &PrewriteBody,
-    ) -> Result<Interpreted, Error> {
-        let query = String::from_utf8_lossy(body.ddl_query.as_deref().unwrap_or_default()).into_owned();
-        if is_setval(&query) {
-            if self.history.complete_version() < SchemaVersion(1) && self.state.is_none() {
-                return Ok(Interpreted::NeedVersion(SchemaVersion(1)));
-            }
-            self.prepare_state(SchemaVersion(0));
-            self.read_setval(&query, commit_ts);
-            return Ok(Interpreted::no_effect("SETVAL of a sequence"));
-        }
-        let id = JobId(body.ddl_job_id);
-        let job = match self.history.job(id) {
-            Some(Ok(job)) => job,
-            Some(Err(reason)) => {
-                let reason = reason.to_owned();
-                return self.handle_unreadable_job(commit_ts, id, &query, &reason);
-            }
-            None if self.omitted.has_job(id.0) => {
-                return Ok(Interpreted::no_effect("a table that is not selected"));
-            }
-            None => return Ok(Interpreted::NeedJob(id)),
-        };
-        if body.ddl_schema_state == DELETE_ONLY {
-            return Ok(Interpreted::no_effect(format!("job {id} is not done yet")));
-        }
-        // Check this first: FLASHBACK CLUSTER creates no schema version, so its `effective` is false.
-        if job.job_type == job_type::FLASHBACK_CLUSTER && job.done {
-            return Err(Error::Schema(format!(
-                "record with commit_ts {commit_ts}: FLASHBACK CLUSTER (job {id}) has restored old rows without a binlog; \
-                 copy the data to the destination again and start after this record"
-            )));
-        }
-        if job.job_type == job_type::REFRESH_META && job.done {
-            self.read_refresh(&job, commit_ts);
-        }
-        if !job.effective {
-            return Ok(Interpreted::no_effect(format!(
-                "job {id} was rolled back or cancelled, or changed no schema"
-            )));
-        }
-        if job.is_internal() {
-            return Ok(Interpreted::no_effect(format!("job {id} is on a table that TiDB uses internally")));
-        }
-        if self.history.complete_version() < job.version {
-            return Ok(Interpreted::NeedVersion(job.version));
-        }
-        // The last step of an ALTER with several parts makes no version, so a later version can come before its record.
-        let may_be_overtaken =
-            job.job_type == job_type::MULTI_SCHEMA_CHANGE && commit_ts.raw() <= job.finished_ts;
-        if let Start::Version(version) = self.start
-            && job.version <= version
-            && !may_be_overtaken
-        {
-            return Ok(Interpreted::no_effect(format!(
-                "job {id} made schema version {}, and the start at version {version} includes it",
-                job.version
-            )));
-        }
-        if self.repeatable_jobs.contains(&id) {
-            return Ok(Interpreted::no_effect(format!("job {id} was applied at an earlier step")));
-        }
-        self.prepare_state(SchemaVersion(job.version.0 - 1));
-        if let Some(ddl) = self.index_drop_before_ddl(start_ts, commit_ts, job.remaining_tables()) {
-            return Ok(Interpreted::EarlyIndexDrop(ddl));
-        }
-        let state = self.state.as_mut().ok_or_else(|| Error::Schema("no schema state".into()))?;
-        let unknown = !job_type::is_known(job.job_type);
-        if unknown && self.unknown_ddl == UnknownDdlPolicy::Stop {
-            return Err(unknown_ddl_error(commit_ts, &job, &query));
-        }
-        let mut changes = ddl::apply(state, &self.history, &job, |table| self.selection.includes(table))
-            .map_err(|why| Error::Schema(format!("record with commit_ts {commit_ts}: {why}")))?;
-        self.ddl_applied = true;
-        self.doubts_before_ddl = self.remarks.doubts.len();
-        self.repeatable_jobs.extend(job_type::has_two_positions(job.job_type).then_some(id));
-        self.forget_old_versions();
-        if self.has_moved(&job) {
-            return Ok(Interpreted::no_effect(format!(
-                "job {id} was applied before the first row that needed it"
-            )));
-        }
-        self.doubt_imports(&job, &query, commit_ts);
-        if unknown {
-            let applied = self.unknown_ddl == UnknownDdlPolicy::Store;
-            tracing::warn!(%commit_ts, job = %id, kind = job.job_type, query, applied, "a DDL of an unknown kind; compare the changed table in source and destination");
-            if !applied {
-                self.doubt_tables_of(
-                    &job,
-                    commit_ts,
-                    DoubtCause::Skip,
-                    "a DDL of an unknown kind was skipped",
-                );
-                changes.clear();
-            }
-        }
-        let mut ddl = Ddl {
-            start_ts,
-            commit_ts,
-            job_id: id,
-            job_type: job.job_type,
-            schema: job.schema_name.clone(),
-            schema_version: job.version,
-            query,
-            user_query: job.query.clone(),
-            zone: job.zone.clone(),
-            changes,
-            early_index_drop: false,
-        };
-        if let Some(state) = &self.state {
-            session_names::complete_text(&mut ddl, state);
-        }
-        self.check_writes_during(&job, &ddl);
-        Ok(Interpreted::Event(Event::Ddl(ddl)))
-    }
-
-    /// Deletes old schema versions from time to time, so that memory does not grow with the number of DDLs.
-    fn forget_old_versions(&mut self) {
-        self.ddls_since_forget += 1;
-        if self.ddls_since_forget < FORGET_EVERY.max(self.history.table_count() / 16) {
-            return;
-        }
-        self.ddls_since_forget = 0;
-        let Some(state) = &self.state else { return };
-        self.history.forget(SchemaVersion(state.version.0 - HISTORY_BEHIND));
-        let keep = |id| state.removed(id) != Some(RemovedTable::Dropped);
-        self.plans.retain(keep);
-        self.selection.retain(keep);
-    }
-
-    /// Applies the policy for unknown DDLs to a job that cannot be parsed.
-    fn handle_unreadable_job(
-        &mut self,
-        commit_ts: CommitTs,
-        job: JobId,
-        query: &str,
-        reason: &str,
-    ) -> Result<Interpreted, Error> {
-        if self.unknown_ddl == UnknownDdlPolicy::Skip {
-            tracing::warn!(%commit_ts, %job, query, reason, "skipped a DDL whose job cannot be read; the destination lacks its change");
-            self.doubt(Doubt::about_all(
-                commit_ts,
-                DoubtCause::Skip,
-                "a DDL that cannot be read was skipped",
-            ));
-            return Ok(Interpreted::no_effect(format!("job {job} cannot be read: {reason}")));
-        }
-        let (query, reason) = (query.to_owned(), reason.to_owned());
-        Err(Error::UnreadableJob { commit_ts, job, query, reason })
-    }
-
     /// Builds the schema state, unless it exists.
     ///
     /// With [`Start::At`], `finished_ts` gives only an estimate of the schema version at the start. Records give a firm
@@ -460,19 +297,6 @@ impl Interpreter {
     }
 }
 
-fn unknown_ddl_error(commit_ts: CommitTs, job: &Job, query: &str) -> Error {
-    Error::UnknownDdl { commit_ts, job: JobId(job.id), kind: job.job_type, query: query.to_owned() }
-}
-
-#[cfg(test)]
-mod early_ddl_tests;
-#[cfg(test)]
-mod early_index_drop_tests;
-#[cfg(test)]
-mod large_tests;
-#[cfg(test)]
-mod remarks_tests;
-
 /// What the interpreter knows of the jobs that take effect early.
 #[derive(Debug, Default)]
 struct EarlyDdls {
@@ -486,5 +310,15 @@ struct EarlyDdls {
     pub(super) moved: HashSet<JobId>,
 }
 
+#[cfg(test)]
+mod ddl_record_tests;
+#[cfg(test)]
+mod early_ddl_tests;
+#[cfg(test)]
+mod early_index_drop_tests;
+#[cfg(test)]
+mod large_tests;
+#[cfg(test)]
+mod remarks_tests;
 #[cfg(test)]
 mod tests;

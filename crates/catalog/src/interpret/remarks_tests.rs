@@ -1,5 +1,6 @@
 //! Tests for the changes that no row carries.
 
+use binlog_types::Doubt;
 use serde_json::json;
 
 use prost::Message as _;
@@ -7,7 +8,7 @@ use prost::Message as _;
 use super::tests::{database, ddl, interpret, job_with_json, spec, table};
 use super::*;
 use crate::Table;
-use crate::meta::{JobSpec, parse_table};
+use crate::meta::{JobSpec, job_type, parse_table};
 
 fn with_field(table: &Table, name: &str, value: serde_json::Value) -> Table {
     let mut json: serde_json::Value = serde_json::from_slice(&table.json).unwrap();
