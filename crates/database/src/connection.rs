@@ -1,7 +1,10 @@
 //! A connection to a MySQL server. If it is lost, the next statement opens a new one.
 
+mod long_statements;
+mod retries;
+mod view_definer;
+
 use std::sync::Arc;
-use std::time::Duration;
 
 use binlog_types::Zone;
 use sqlx::mysql::{MySqlConnection, MySqlRow};
@@ -9,21 +12,14 @@ use sqlx::{AssertSqlSafe, Connection as _, Row as _};
 use tokio::time::Instant;
 
 use crate::error::Error;
-use crate::error_class::{ErrorClass, classify, is_refused_value, server_code};
+use crate::error_class::{ErrorClass, classify, is_refused_value};
 use crate::opening::{self, SessionId};
 use crate::server_identity::ServerInstance;
 use crate::views;
 use crate::writer::Writer;
 use crate::{MySqlDestination, NotApplied, StatementKind, StatementObserver, literal};
 
-/// Maximum number of attempts. With backoff they span over four minutes, enough for a server to restart.
-const MAX_ATTEMPTS: u32 = 60;
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
-const MAX_PAUSE: Duration = Duration::from_secs(5);
-/// How often to ask the server whether it still runs a long statement. A read timeout replaces this interval.
-const DEFAULT_CHECK_INTERVAL: Duration = Duration::from_secs(60);
-/// How long to wait for an answer after the server says that it has finished the statement.
-const LAST_ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+pub use self::retries::Retries;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TimeLimit {
@@ -248,31 +244,6 @@ impl Connection {
         self.execute_with_timeout(&Arc::new(sql.to_owned())).await
     }
 
-    /// Runs a statement once, without a time limit. Periodically checks that the server is still running the statement,
-    /// because a silently broken connection would otherwise hang forever.
-    async fn execute_long(&mut self, sql: &Arc<String>) -> sqlx::Result<u64> {
-        let query = sqlx::raw_sql(AssertSqlSafe(Arc::clone(sql)));
-        self.session().await?;
-        let (Some(session), Some(session_id)) = (&mut self.session, &self.last_session_id) else {
-            return Err(sqlx::Error::WorkerCrashed);
-        };
-        let result = wait_while_running(&self.destination, session_id, query.execute(session))
-            .await
-            .map(|d| d.rows_affected());
-        self.drop_if_lost(result)
-    }
-
-    /// Runs a query as `Connection::execute_long` runs a statement.
-    pub async fn fetch_long(&mut self, sql: &str) -> sqlx::Result<Vec<MySqlRow>> {
-        let query = sqlx::raw_sql(AssertSqlSafe(sql.to_owned()));
-        self.session().await?;
-        let (Some(session), Some(session_id)) = (&mut self.session, &self.last_session_id) else {
-            return Err(sqlx::Error::WorkerCrashed);
-        };
-        let result = wait_while_running(&self.destination, session_id, query.fetch_all(session)).await;
-        self.drop_if_lost(result)
-    }
-
     /// Runs a statement. Repeats it while the server is busy or unavailable, so it may take effect twice.
     pub async fn execute(&mut self, sql: &str) -> sqlx::Result<u64> {
         let sql = Arc::new(sql.to_owned());
@@ -385,83 +356,5 @@ impl Connection {
             // An error does no harm, because no transaction is open.
             let _ = session.close().await;
         }
-    }
-}
-
-/// Decides whether a statement that has failed gets another attempt.
-#[derive(Debug)]
-pub struct Retries {
-    attempts: u32,
-    backoff: binlog_types::Backoff,
-}
-
-impl Default for Retries {
-    fn default() -> Self {
-        Retries { attempts: 0, backoff: binlog_types::Backoff::new(FIRST_PAUSE, MAX_PAUSE) }
-    }
-}
-
-impl Retries {
-    /// Waits before the next attempt. Returns false if the error is permanent or the attempts are exhausted.
-    pub async fn wait(&mut self, error: &sqlx::Error) -> bool {
-        self.attempts += 1;
-        if classify(error) == ErrorClass::Permanent || self.attempts >= MAX_ATTEMPTS {
-            return false;
-        }
-        if self.attempts > 3 {
-            tracing::warn!(attempt = self.attempts, %error, "the destination is unavailable; trying again");
-        }
-        tokio::time::sleep(self.backoff.next_pause()).await;
-        true
-    }
-}
-
-/// Waits for a statement's result as long as the server is running it, plus `LAST_ANSWER_TIMEOUT`.
-async fn wait_while_running<T>(
-    destination: &MySqlDestination,
-    session_id: &SessionId,
-    answer: impl Future<Output = sqlx::Result<T>>,
-) -> sqlx::Result<T> {
-    let check_interval = destination.read_timeout.unwrap_or(DEFAULT_CHECK_INTERVAL);
-    tokio::pin!(answer);
-    loop {
-        tokio::select! {
-            result = &mut answer => return result,
-            () = tokio::time::sleep(check_interval) => {}
-        }
-        if session_id.is_idle(destination).await {
-            let result = tokio::time::timeout(LAST_ANSWER_TIMEOUT, &mut answer).await;
-            let no_answer = "the server finished the statement, but its answer did not arrive";
-            return result.unwrap_or_else(|_| Err(opening::timeout_error(no_answer.to_owned())));
-        }
-    }
-}
-
-/// Error code: the account may not name another definer.
-const NO_PRIVILEGE: u32 = 1227;
-
-/// Warning code: the definer does not exist, so every query of the view would fail.
-const NO_DEFINER: u32 = 1449;
-
-impl Connection {
-    /// Runs `sql`. If its definer does not work here, runs the result of [`for_invoker`].
-    pub(super) async fn create_view(&mut self, sql: &str, for_invoker: &str) -> sqlx::Result<u64> {
-        match self.execute_once(sql).await {
-            Err(error) if matches!(server_code(&error), Some(NO_PRIVILEGE | NO_DEFINER)) => {}
-            Err(error) => return Err(error),
-            Ok(rows) => {
-                let warnings = self.fetch_once("SHOW WARNINGS").await?;
-                if !warnings
-                    .iter()
-                    .any(|row| row.try_get_unchecked::<u32, _>(1).is_ok_and(|code| code == NO_DEFINER))
-                {
-                    return Ok(rows);
-                }
-            }
-        }
-        tracing::info!(
-            "the destination does not take the definer of a view: the view runs with the rights of its users"
-        );
-        self.execute_once(for_invoker).await
     }
 }
