@@ -1,27 +1,22 @@
 //! Reads a range from the pumps of a cluster: asks the running pumps, and opens the stores of the others.
 
+mod opening;
 mod tables;
+mod watermark;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use binlog_catalog::{Start, TableFilter, UnknownDdlPolicy};
-use binlog_cluster::{NodeState, NodeStatus};
 use binlog_index::Selection;
 use binlog_pull::{
-    ConnectOptions, EventStream, KnownGaps, Member, MergedStream, SchemaSource, StreamOptions, TikvSchema,
+    ConnectOptions, EventStream, KnownGaps, Member, MergedStream, SchemaSource, StreamOptions,
 };
-use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, SystemClock, Ts, local_time};
+use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, Ts, local_time};
 use tempfile::TempDir;
-use tokio::time::{Instant, sleep};
 
-use super::archive_ends::OtherPumps;
 use super::duplicates::find_duplicates;
-use super::pump_info::{
-    Answer, PumpInfo, PumpResponses, Registered, UnreachablePump, ask_pumps, connect_pd_for_original,
-    original_pump_info, read_pump_info, read_registry, unreachable_error,
-};
+use super::pump_info::{PumpInfo, UnreachablePump};
 use super::replicas::{self, Replica};
 use super::stores::Stores;
 use crate::error::Error;
@@ -32,16 +27,9 @@ use crate::missing_binlogs::{
 use crate::names;
 use crate::reader::RangeReader;
 use crate::scan_totals::ScanTotals;
-use crate::settings::{ClusterAccess, RunningPumps};
 
 /// Memory for payloads and events in flight, over all pumps.
 const MEMORY_BUDGET: usize = 256 << 20;
-/// How long to wait until all running pumps are complete through the end of the range. Without new binlogs, a
-/// pump advances its watermark only every few seconds.
-const WATERMARK_TIMEOUT: Duration = Duration::from_secs(30);
-/// A longer wait is announced to the user.
-const ANNOUNCED_WAIT: Duration = Duration::from_secs(1);
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// All pumps of one cluster that a range is read from.
 #[derive(Debug)]
@@ -75,120 +63,6 @@ pub struct Pumps {
 }
 
 impl Pumps {
-    /// Opens the stores, finds the running pumps, and asks each what it holds.
-    ///
-    /// # Errors
-    /// - The registry or a store cannot be read.
-    /// - There is neither a pump nor a store.
-    /// - A pump is an original one, and PD is not configured or does not answer.
-    /// - The pumps and stores belong to different clusters.
-    /// - The user named the pumps, but left out one that is in the registry.
-    /// - A pump does not answer. With `allow_gaps`, the range is read without its binlogs.
-    pub async fn open(
-        running: &RunningPumps,
-        stores: &[PathBuf],
-        cluster: &ClusterAccess,
-        allow_gaps: bool,
-        spool_dir: &Path,
-    ) -> Result<Self, Error> {
-        let stores = Stores::open(stores, allow_gaps).await?;
-        let asks_registry = *running != RunningPumps::None && cluster.has_registry();
-        let registry = if asks_registry { Some(read_registry(cluster, &stores).await?) } else { None };
-        let has_registry = registry.is_some();
-        let Registered { mut nodes, mut offline, imports } = registry.unwrap_or_default();
-        let hosts: Vec<String> = match running {
-            RunningPumps::None => Vec::new(),
-            RunningPumps::Registered => nodes.iter().map(|node| node.host.clone()).collect(),
-            RunningPumps::Addresses(hosts) => hosts.clone(),
-        };
-        let connect = ConnectOptions { tls: cluster.tls.clone(), ..ConnectOptions::default() };
-        let (answers, mut unreachable) = ask_pumps(hosts, &connect).await;
-        for pump in &mut unreachable {
-            let stopped = |node: &&NodeStatus| node.host == pump.host && node.state != NodeState::Online;
-            if let Some(node) = nodes.iter().find(stopped) {
-                pump.message = format!("{} is {}; {}", node.node_id, node.state, pump.message);
-            }
-        }
-        let (mut cluster_id, mut schema_source) = (stores.cluster(), None);
-        let mut running: Vec<PumpInfo> = Vec::with_capacity(answers.len());
-        for (host, answer) in answers {
-            let (info, pump_cluster) = match answer {
-                Answer::Ours(status) => {
-                    let PumpResponses { client, hello, stats } = *status;
-                    let info = read_pump_info(client, host.clone(), &hello, &stats).await?;
-                    (info, ClusterId(hello.cluster_id))
-                }
-                Answer::Original => {
-                    let name = nodes.iter().find(|node| node.host == host).map(|node| node.node_id.clone());
-                    let pd = connect_pd_for_original(cluster, &host).await?;
-                    let info = original_pump_info(name, host.clone(), &pd).await?;
-                    let pump_cluster = pd.cluster_id();
-                    schema_source.get_or_insert_with(|| TikvSchema::new(pd, SystemClock::handle()));
-                    (info, pump_cluster)
-                }
-            };
-            let expected = *cluster_id.get_or_insert(pump_cluster);
-            if expected != pump_cluster {
-                return Err(Error::MixedClusters { host, cluster: pump_cluster.0, expected: expected.0 });
-            }
-            if !running.iter().any(|pump| pump.member.id == info.member.id) {
-                running.push(info);
-            }
-        }
-        let others = OtherPumps {
-            running: running.iter().map(PumpInfo::as_running).collect(),
-            registered: nodes.clone(),
-            offline: offline.clone(),
-        };
-        let stores = stores.open_archives(others, spool_dir).await?;
-        if let (Some(pump), Some(expected), Some(cluster)) = (running.first(), stores.cluster(), cluster_id)
-            && cluster != expected
-        {
-            return Err(Error::MixedClusters {
-                host: pump.member.host.clone(),
-                cluster: cluster.0,
-                expected: expected.0,
-            });
-        }
-        // An archive takes the place of a pump that is gone.
-        let archived: Vec<NodeStatus> = nodes.extract_if(.., |node| stores.has_store_of(node)).collect();
-        unreachable.retain(|pump| archived.iter().all(|node| node.host != pump.host));
-        offline.retain(|(pump, _)| !stores.has_ended_archive_of(pump));
-        let Some(cluster) = cluster_id.or(stores.cluster()) else {
-            return Err(unreachable.first().map_or(Error::NoPump, UnreachablePump::error));
-        };
-        let is_named = |node: &NodeStatus| {
-            running.iter().any(|pump| pump.member.id == node.node_id)
-                || unreachable.iter().any(|pump| pump.host == node.host)
-        };
-        let replicas = running.iter().filter_map(PumpInfo::as_replica).chain(stores.replicas()).count();
-        if replicas > 0 && replicas < running.len() + stores.names().count() {
-            let text = "binlogs of TiDB and changes that were captured from TiKV cannot be read together. Restore the older ones first, then the newer ones with -continue";
-            return Err(Error::InvalidSettings(text.to_owned()));
-        }
-        if let Some(node) = nodes.iter().find(|node| replicas == 0 && !is_named(node)) {
-            return Err(Error::PumpNotNamed { pump: node.node_id.clone(), host: node.host.clone() });
-        }
-        if let Some(pump) = unreachable.first().filter(|_| !allow_gaps && replicas == 0) {
-            return Err(pump.error());
-        }
-        Ok(Pumps {
-            cluster,
-            running,
-            offline,
-            unreachable,
-            unknown_ddl: UnknownDdlPolicy::default(),
-            only_shows: false,
-            spool_dir: spool_dir.to_owned(),
-            stores,
-            has_registry,
-            imports,
-            connect,
-            schema_source: schema_source.map(|schema| Arc::new(schema) as Arc<dyn SchemaSource>),
-            temporary_store: None,
-        })
-    }
-
     fn members(&self) -> Vec<Member> {
         self.running.iter().map(|pump| pump.member.clone()).collect()
     }
@@ -342,70 +216,6 @@ impl Pumps {
         let mut stream = MergedStream::new(self.stream_options(range), self.members());
         stream.add_feeds(self.stores.open_feeds(range, None));
         stream
-    }
-
-    /// Returns where a range ends if the user gave no stop: at the highest watermark of the running pumps.
-    /// The other pumps reach it soon. If no pump runs, the stores determine the end.
-    pub(super) fn newest_watermark(&self) -> CommitTs {
-        let of_replicas = self.stores.replicas().map(|replica| replica.holding.range.through);
-        let newest = self.running.iter().map(|pump| pump.watermark).chain(of_replicas).max();
-        newest.unwrap_or_else(|| self.stores.lowest_watermark())
-    }
-
-    /// Whether waiting for `through` is useless.
-    fn is_in_future(&self, through: CommitTs) -> bool {
-        let watermarks = self.running.iter().map(|pump| pump.watermark.ts().physical());
-        // If the clock of this machine is slow, the pumps know the time better.
-        let now = watermarks.fold(SystemClock::handle().unix_millis(), u64::max);
-        through.ts().physical() > now + WATERMARK_TIMEOUT.as_millis() as u64
-    }
-
-    /// Waits until the watermarks of all running pumps have reached `through`. Of replicas, only the furthest one counts.
-    ///
-    /// # Errors
-    /// [`Error::EndsAboveWatermark`] if a watermark does not get there in time. Then the range ends in the
-    /// future, or something holds the watermark back, for example an unresolved prewrite.
-    pub(super) async fn wait_for_watermark(&self, through: CommitTs) -> Result<(), Error> {
-        let started = Instant::now();
-        let is_in_future = self.is_in_future(through);
-        let mut late: Vec<&PumpInfo> = self.running.iter().filter(|pump| pump.watermark < through).collect();
-        if self.are_replicas() {
-            let furthest = late.into_iter().max_by_key(|pump| pump.watermark);
-            late = Vec::from_iter(furthest.filter(|_| self.newest_watermark() < through));
-        }
-        for pump in late {
-            let member = &pump.member;
-            // The watermark of an original pump is the time of PD when it was asked. The range ended in the
-            // future then.
-            if pump.is_original || is_in_future {
-                let (holder, watermark) = (format!("pump {}", member.id), pump.watermark);
-                return Err(Error::EndsAboveWatermark { holder, watermark, through });
-            }
-            let mut is_announced = false;
-            while let Some(client) = &pump.client {
-                let hello = client.hello().await.map_err(|e| unreachable_error(&member.host, &e))?;
-                let watermark = CommitTs::new(hello.watermark);
-                if watermark >= through {
-                    break;
-                }
-                if !is_announced && started.elapsed() >= ANNOUNCED_WAIT {
-                    is_announced = true;
-                    let (complete, end) = (local_time(watermark.ts()), local_time(through.ts()));
-                    tracing::info!(
-                        "the range ends at {end}, but pump {} is complete only up to {complete}: waiting for up to {} s",
-                        member.id,
-                        WATERMARK_TIMEOUT.as_secs()
-                    );
-                }
-                if started.elapsed() >= WATERMARK_TIMEOUT {
-                    tracing::warn!(pump = %member.id, watermark = %local_time(watermark.ts()), "stopped waiting: the pump is not complete through the end of the range");
-                    let holder = format!("pump {}", member.id);
-                    return Err(Error::EndsAboveWatermark { holder, watermark, through });
-                }
-                sleep(POLL_INTERVAL).await;
-            }
-        }
-        Ok(())
     }
 
     /// Finds the binlogs of `range` that are missing in the pumps and stores. Also returns the part of the

@@ -1,0 +1,83 @@
+//! Finds how far the pumps are complete, and waits until they reach the end of a range.
+
+use std::time::Duration;
+
+use binlog_types::{CommitTs, SystemClock, local_time};
+use tokio::time::{Instant, sleep};
+
+use super::Pumps;
+use crate::error::Error;
+use crate::feed::pump_info::{PumpInfo, unreachable_error};
+
+/// How long to wait until all running pumps are complete through the end of the range. Without new binlogs, a
+/// pump advances its watermark only every few seconds.
+const WATERMARK_TIMEOUT: Duration = Duration::from_secs(30);
+/// A longer wait is announced to the user.
+const ANNOUNCED_WAIT: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+impl Pumps {
+    /// Returns where a range ends if the user gave no stop: at the highest watermark of the running pumps.
+    /// The other pumps reach it soon. If no pump runs, the stores determine the end.
+    pub(crate) fn newest_watermark(&self) -> CommitTs {
+        let of_replicas = self.stores.replicas().map(|replica| replica.holding.range.through);
+        let newest = self.running.iter().map(|pump| pump.watermark).chain(of_replicas).max();
+        newest.unwrap_or_else(|| self.stores.lowest_watermark())
+    }
+
+    /// Whether waiting for `through` is useless.
+    fn is_in_future(&self, through: CommitTs) -> bool {
+        let watermarks = self.running.iter().map(|pump| pump.watermark.ts().physical());
+        // If the clock of this machine is slow, the pumps know the time better.
+        let now = watermarks.fold(SystemClock::handle().unix_millis(), u64::max);
+        through.ts().physical() > now + WATERMARK_TIMEOUT.as_millis() as u64
+    }
+
+    /// Waits until the watermarks of all running pumps have reached `through`. Of replicas, only the furthest one counts.
+    ///
+    /// # Errors
+    /// [`Error::EndsAboveWatermark`] if a watermark does not get there in time. Then the range ends in the
+    /// future, or something holds the watermark back, for example an unresolved prewrite.
+    pub(crate) async fn wait_for_watermark(&self, through: CommitTs) -> Result<(), Error> {
+        let started = Instant::now();
+        let is_in_future = self.is_in_future(through);
+        let mut late: Vec<&PumpInfo> = self.running.iter().filter(|pump| pump.watermark < through).collect();
+        if self.are_replicas() {
+            let furthest = late.into_iter().max_by_key(|pump| pump.watermark);
+            late = Vec::from_iter(furthest.filter(|_| self.newest_watermark() < through));
+        }
+        for pump in late {
+            let member = &pump.member;
+            // The watermark of an original pump is the time of PD when it was asked. The range ended in the
+            // future then.
+            if pump.is_original || is_in_future {
+                let (holder, watermark) = (format!("pump {}", member.id), pump.watermark);
+                return Err(Error::EndsAboveWatermark { holder, watermark, through });
+            }
+            let mut is_announced = false;
+            while let Some(client) = &pump.client {
+                let hello = client.hello().await.map_err(|e| unreachable_error(&member.host, &e))?;
+                let watermark = CommitTs::new(hello.watermark);
+                if watermark >= through {
+                    break;
+                }
+                if !is_announced && started.elapsed() >= ANNOUNCED_WAIT {
+                    is_announced = true;
+                    let (complete, end) = (local_time(watermark.ts()), local_time(through.ts()));
+                    tracing::info!(
+                        "the range ends at {end}, but pump {} is complete only up to {complete}: waiting for up to {} s",
+                        member.id,
+                        WATERMARK_TIMEOUT.as_secs()
+                    );
+                }
+                if started.elapsed() >= WATERMARK_TIMEOUT {
+                    tracing::warn!(pump = %member.id, watermark = %local_time(watermark.ts()), "stopped waiting: the pump is not complete through the end of the range");
+                    let holder = format!("pump {}", member.id);
+                    return Err(Error::EndsAboveWatermark { holder, watermark, through });
+                }
+                sleep(POLL_INTERVAL).await;
+            }
+        }
+        Ok(())
+    }
+}
