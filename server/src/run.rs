@@ -1,5 +1,8 @@
 //! Starts and stops a pump. All steps are here, in order.
 
+mod joining;
+mod store_opening;
+
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -7,23 +10,24 @@ use std::time::Duration;
 
 use binlog_cli::stop_on;
 use binlog_cluster::{
-    Action, EmbeddedCluster, LeaseHolder, NameLease, NodeKind, NodeState, Oracle, PdClient, RunningNode,
+    Action, EmbeddedCluster, LeaseHolder, NameLease, NodeKind, NodeState, PdClient, RunningNode,
 };
-use binlog_storage::{Options, Store};
-use binlog_types::{ClockHandle, ClusterId, CommitTs, NodeId, SystemClock, Ts};
+use binlog_storage::Options;
+use binlog_types::{ClusterId, NodeId, SystemClock, Ts};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+use self::joining::{take_over_name, time_source};
+use self::store_opening::open_store_for_source;
 use crate::context::{CallCounts, Context, DiskSpace, GcTrigger, Samples, SchemaNotifier, SharedContext};
 use crate::data_dir::DataDir;
 use crate::error::{Error, FIRST_TSO_ACTION, REGISTER_ACTION};
-use crate::membership::cluster_access::{ClusterAccess, connect_to_cluster};
+use crate::membership::cluster_access::connect_to_cluster;
 use crate::membership::drain_status::{DrainControl, DrainResult};
-use crate::membership::oracle::{self, TimeSource};
 use crate::membership::registry_copy::RegistryCopy;
-use crate::membership::{drain, known_pumps, registrar};
+use crate::membership::{drain, known_pumps, oracle, registrar};
 use crate::reporting::metrics::Metrics;
 use crate::reporting::{accidents, report, status_log};
 use crate::retention::archive::control::ArchiveControl;
@@ -33,9 +37,7 @@ use crate::retention::{disk_monitor, gc, hold};
 use crate::serving::budget::Budget;
 use crate::serving::serve::Services;
 use crate::serving::sockets::{bind, listen_on_socket};
-use crate::settings::checked::Settings;
 use crate::settings::config::Config;
-use crate::takeover::Takeover;
 use crate::writing::resolver;
 use crate::writing::resolver::outcome_client::OutcomeClient;
 use crate::writing::watermark::WatermarkNotifier;
@@ -214,104 +216,6 @@ async fn start_unless_shutdown(config: Config, shutdown: &CancellationToken) -> 
 
 fn metrics_error(error: prometheus::Error) -> Error {
     Error::Config(format!("cannot create the metrics: {error}"))
-}
-
-/// Takes over this pump's name. Fails if another pump used the name last, and drainers may still need binlogs that only that pump has. With PD, also
-/// keeps a pump of the Go version from starting in the data directory. Returns the state that the registry has for the name.
-async fn take_over_name(
-    cluster_access: &ClusterAccess,
-    data_dir: &DataDir,
-    store: &Store,
-    accepted_loss: Option<CommitTs>,
-    now: Ts,
-) -> Result<NodeState, Error> {
-    let registry = &cluster_access.registry;
-    let entry = registry.get(NodeKind::Pump, &store.node_id()).await;
-    let entry = entry.map_err(Error::cluster("cannot read this pump's entry in the registry"))?;
-    let takeover =
-        Takeover { data_dir: data_dir.path(), store, registry, entry: entry.as_ref(), accepted_loss, now };
-    // A pump that captures tells readers where it begins. So they notice if an earlier store had more.
-    if store.captured_after().is_none() {
-        takeover.run().await?;
-    }
-    if cluster_access.embedded.is_none() {
-        data_dir.block_original()?;
-    }
-    Ok(entry.map_or(NodeState::Offline, |entry| entry.state))
-}
-
-/// Opens the store, and checks that it fits the setting `capture`. With that setting, prepares a new store for captured
-/// records.
-async fn open_store_for_source(
-    data_dir: &DataDir,
-    settings: &Settings,
-    options: Options,
-    cluster_access: &ClusterAccess,
-) -> Result<Store, Error> {
-    let store = open_store(data_dir, settings, options.clone()).await?;
-    capture::start::check_source(settings.capture.is_some(), &store, &cluster_access.registry).await?;
-    capture::tables::check_replicas(&settings.captured_tables, &store, &cluster_access.registry).await?;
-    let (Some(capture), Some(pd), None) = (settings.capture, &cluster_access.pd, store.captured_after())
-    else {
-        return Ok(store);
-    };
-    let after = capture::start::first_position(
-        capture,
-        settings.rollback_after,
-        &store,
-        &cluster_access.registry,
-        pd,
-    )
-    .await?;
-    store.switch_to_capture(after).map_err(Error::store("prepare the store for the capture"))?;
-    drop(store);
-    open_store(data_dir, settings, options).await
-}
-
-async fn open_store(data_dir: &DataDir, settings: &Settings, mut options: Options) -> Result<Store, Error> {
-    let dir = data_dir.store_path();
-    options.retention = settings.retention;
-    options.sync = settings.sync_writes;
-    options.oracle_ts = settings.oracle_ts;
-    if !settings.sync_writes {
-        tracing::warn!("storage.sync-log is false: a power failure loses acknowledged binlogs");
-    }
-    let opened = {
-        let dir = dir.clone();
-        tokio::task::spawn_blocking(move || Store::open(&dir, options)).await
-    };
-    match opened {
-        Ok(Ok(store)) => Ok(store),
-        Ok(Err(binlog_storage::Error::WrongCluster { stored, given })) => {
-            Err(Error::WrongCluster { dir: data_dir.path().to_owned(), stored, configured: given })
-        }
-        Ok(Err(cause)) => Err(Error::Store { action: "open the store", cause }),
-        Err(panic) => Err(Error::system("open the store")(std::io::Error::other(panic))),
-    }
-}
-
-fn time_source(
-    cluster_access: &ClusterAccess,
-    store: &Store,
-    node_id: &NodeId,
-    settings: &Settings,
-    clock: &ClockHandle,
-    stop: CancellationToken,
-) -> Result<TimeSource, Error> {
-    let Some(cluster) = &cluster_access.embedded else {
-        let Some(pd) = cluster_access.pd.clone() else {
-            return Err(Error::Config("set pd-urls, or cluster-dir to run without PD".to_owned()));
-        };
-        return Ok(TimeSource::new(Oracle::pd(pd), stop));
-    };
-    let oracle_lock = cluster.claim_oracle(node_id, &settings.advertise_addr.to_string()).map_err(
-        Error::cluster("cannot find out which pump gives out timestamps in the cluster directory"),
-    )?;
-    let time = TimeSource::new(Oracle::embedded(cluster), stop);
-    if let Some(oracle_lock) = oracle_lock {
-        time.start_oracle(oracle_lock, store, clock);
-    }
-    Ok(time)
 }
 
 impl Pump {
