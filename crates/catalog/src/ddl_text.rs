@@ -1,5 +1,6 @@
 //! Parses the text of a DDL for details that its DDL job omits.
 
+use crate::cursor::Cursor;
 use crate::sql::{Token, tokens};
 
 /// One `[db.]a TO [db.]b` of a RENAME TABLE.
@@ -15,29 +16,31 @@ pub(crate) struct Rename {
 
 /// The renames in a `RENAME TABLE a TO [db.]b, …`, in order.
 pub(crate) fn renames(sql: &str) -> Vec<Rename> {
-    let tokens: Vec<Token<'_>> = tokens(sql).collect();
-    let name = |i: usize| tokens.get(i).and_then(Token::name);
-    let dot = |i: usize| tokens.get(i).is_some_and(|token| token.is_symbol('.'));
-    let mut out = Vec::new();
-    for (i, token) in tokens.iter().enumerate() {
-        if !token.is_word("to") {
-            continue;
-        }
-        let from_database = if i >= 3 && dot(i - 2) { name(i - 3) } else { None };
-        match (name(i + 1), name(i + 3)) {
-            (to_database, Some(to)) if dot(i + 2) => out.push(Rename { from_database, to_database, to }),
-            (Some(to), _) => out.push(Rename { from_database, to_database: None, to }),
-            (None, _) => {}
+    let words: Vec<Token<'_>> = tokens(sql).collect();
+    let mut cursor = Cursor::new(&words);
+    let mut renames = Vec::new();
+    while cursor.skip_past("to") {
+        let from_database = match cursor.before() {
+            [.., database, dot, _table, _to] if dot.is_symbol('.') => database.name(),
+            _ => None,
+        };
+        if let [database, dot, table, ..] = cursor.rest()
+            && dot.is_symbol('.')
+            && let Some(to) = table.name()
+        {
+            renames.push(Rename { from_database, to_database: database.name(), to });
+        } else if let Some(to) = cursor.peek().and_then(Token::name) {
+            renames.push(Rename { from_database, to_database: None, to });
         }
     }
-    out
+    renames
 }
 
 /// Whether the statement is `SELECT SETVAL(…)`. TiDB writes it as a DDL binlog without a DDL job, to
 /// replicate a sequence's value.
 pub(crate) fn is_setval(sql: &str) -> bool {
-    let mut tokens = tokens(sql);
-    ["select", "setval"].iter().all(|word| tokens.next().is_some_and(|token| token.is_word(word)))
+    let head: Vec<Token<'_>> = tokens(sql).take(2).collect();
+    Cursor::new(&head).is_at("select setval")
 }
 
 /// The database, the sequence and the value of `SELECT SETVAL(database.sequence, value)`.

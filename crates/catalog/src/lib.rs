@@ -11,6 +11,7 @@
 pub mod accidents;
 mod captured;
 pub mod codec;
+mod cursor;
 #[doc(hidden)]
 pub mod ddl;
 mod ddl_text;
@@ -20,6 +21,8 @@ pub mod equal_keys;
 mod error;
 mod filter;
 mod history;
+#[doc(hidden)]
+pub mod internals;
 mod interpret;
 pub mod meta;
 mod model;

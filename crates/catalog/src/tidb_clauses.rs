@@ -1,5 +1,7 @@
 //! Puts the clauses that only TiDB knows into `/*T! … */` comments, as TiDB did for its binlogs. MySQL then ignores them.
 
+use crate::cursor::Cursor;
+use crate::ddl::kind::{Object, Verb};
 use crate::sql::{Token, TokenKind, tokens_outside_comments};
 
 /// Table options with one value, each with the start of its comment.
@@ -15,63 +17,93 @@ const OPTIONS: [(&str, &str); 6] = [
 /// Rewrites a CREATE or ALTER of a table or database. Returns other statements unchanged.
 pub fn comment_tidb_clauses(sql: &str) -> String {
     let words: Vec<Token<'_>> = tokens_outside_comments(sql).collect();
-    let is_one_of = |at: usize, names: &[&str]| {
-        words.get(at).is_some_and(|word| names.iter().any(|name| word.is_word(name)))
-    };
-    if !is_one_of(0, &["create", "alter"]) || !is_one_of(1, &["table", "database", "schema"]) {
+    let mut cursor = Cursor::new(&words);
+    if !matches!(Verb::take(&mut cursor), Some(Verb::Create | Verb::Alter))
+        || !matches!(Object::take(&mut cursor), Some(Object::Table | Object::Database))
+    {
         return sql.to_owned();
     }
-    let (mut out, mut copied, mut depth) = (String::with_capacity(sql.len()), 0, 0);
-    for (at, word) in words.iter().enumerate() {
+    let name_position = cursor.position();
+    let mut out = String::with_capacity(sql.len());
+    let mut copied = 0;
+    let mut depth = 0;
+    while let Some(word) = cursor.peek() {
         depth += i32::from(word.is_symbol('(')) - i32::from(word.is_symbol(')'));
-        let (before, rest) = words.split_at(at);
-        let clause = key_or_column_clause(before, rest).or_else(|| table_option(rest).filter(|_| depth == 0));
-        let Some((opener, length)) = clause.filter(|_| at > 2 && word.start >= copied) else { continue };
-        let text = rest.get(length - 1).and_then(|last| sql.get(word.start..last.end()));
-        if let Some(text) = text.filter(|text| !text.contains("*/")) {
+        let clause = key_or_column_clause(cursor).or_else(|| table_option(cursor).filter(|_| depth == 0));
+        if let Some(Clause { opener, end }) = clause
+            && cursor.position() > name_position
+            && word.start >= copied
+            && let Some(text) = sql.get(word.start..end)
+            && !text.contains("*/")
+        {
             out.extend([sql.get(copied..word.start).unwrap_or_default(), opener, " ", text, " */"]);
-            copied = word.start + text.len();
+            copied = end;
         }
+        cursor.skip(1);
     }
     out + sql.get(copied..).unwrap_or_default()
 }
 
-/// Returns the start of the comment, and the number of tokens, if `rest` begins with such a clause.
-fn key_or_column_clause(before: &[Token<'_>], rest: &[Token<'_>]) -> Option<(&'static str, usize)> {
-    let (previous, word) = (before.last()?, rest.first()?);
-    let has_arguments = rest.get(1).is_some_and(|next| next.is_symbol('('));
-    // None of these words is reserved, so each can be a name, too.
-    let mut definition = before.iter().rev().take_while(|token| !token.is_symbol(','));
-    if word.is_word("clustered") || word.is_word("nonclustered") {
-        let follows_key = previous.is_symbol(')')
-            || previous.is_word("key") && definition.any(|token| token.is_word("primary"));
-        return (follows_key && !has_arguments).then_some(("/*T![clustered_index]", 1));
-    }
-    if word.is_word("auto_random") && definition.any(|token| token.is_word("bigint")) {
-        let length = if has_arguments { rest.iter().position(|token| token.is_symbol(')'))? + 1 } else { 1 };
-        return Some(("/*T![auto_rand]", length));
-    }
-    None
+/// A clause that only TiDB knows.
+struct Clause {
+    /// The start of the comment that hides the clause.
+    opener: &'static str,
+    /// The offset just past the clause's last byte.
+    end: usize,
 }
 
-/// Like [`key_or_column_clause`], for an option of a table or database.
-fn table_option(rest: &[Token<'_>]) -> Option<(&'static str, usize)> {
-    let is = |at: usize, word: &str| rest.get(at).is_some_and(|token| token.is_word(word));
-    let value_at = |at: usize| at + usize::from(rest.get(at).is_some_and(|token| token.is_symbol('=')));
-    if is(0, "remove") && is(1, "ttl") {
-        return Some(("/*T![ttl]", 2));
-    }
-    if is(0, "placement") && is(1, "policy") {
-        return Some(("/*T![placement]", value_at(2) + usize::from(is(2, "set")) + 1));
-    }
-    // TTL = column + INTERVAL number unit
-    if is(0, "ttl") && is(value_at(1) + 2, "interval") {
-        return Some(("/*T![ttl]", value_at(1) + 5));
-    }
-    let (_, opener) = OPTIONS.iter().find(|(name, _)| is(0, name))?;
-    let value = rest.get(value_at(1))?;
-    let is_literal = value.kind == TokenKind::Text || value.text.bytes().all(|byte| byte.is_ascii_digit());
-    is_literal.then(|| (*opener, value_at(1) + 1))
+/// Reads `CLUSTERED`, `NONCLUSTERED` or `AUTO_RANDOM`, if such a clause comes next.
+fn key_or_column_clause(mut cursor: Cursor<'_>) -> Option<Clause> {
+    let previous = cursor.previous()?;
+    // None of these words is reserved, so each can be a name, too.
+    let mut definition = cursor.before().iter().rev().take_while(|token| !token.is_symbol(','));
+    let opener = if cursor.take_any(&["clustered", "nonclustered"]) {
+        let follows_key = previous.is_symbol(')')
+            || previous.is_word("key") && definition.any(|token| token.is_word("primary"));
+        if !follows_key || cursor.is_at("(") {
+            return None;
+        }
+        "/*T![clustered_index]"
+    } else if cursor.take("auto_random") && definition.any(|token| token.is_word("bigint")) {
+        if cursor.take("(") && !cursor.skip_past(")") {
+            return None;
+        }
+        "/*T![auto_rand]"
+    } else {
+        return None;
+    };
+    Some(Clause { opener, end: cursor.previous()?.end() })
+}
+
+/// Reads one of TiDB's options of a table or database, if one comes next.
+fn table_option(mut cursor: Cursor<'_>) -> Option<Clause> {
+    let opener = if cursor.take("remove ttl") {
+        "/*T![ttl]"
+    } else if cursor.take("placement policy") {
+        cursor.take_any(&["=", "set"]);
+        cursor.skip(1);
+        "/*T![placement]"
+    } else if cursor.take("ttl") {
+        // TTL = column + INTERVAL number unit
+        cursor.take("=");
+        cursor.skip(2);
+        if !cursor.take("interval") {
+            return None;
+        }
+        cursor.skip(2);
+        "/*T![ttl]"
+    } else {
+        let (_, opener) = OPTIONS.into_iter().find(|(name, _)| cursor.take(name))?;
+        cursor.take("=");
+        let value = cursor.take_token()?;
+        let is_literal =
+            value.kind == TokenKind::Text || value.text.bytes().all(|byte| byte.is_ascii_digit());
+        if !is_literal {
+            return None;
+        }
+        opener
+    };
+    Some(Clause { opener, end: cursor.previous()?.end() })
 }
 
 #[cfg(test)]

@@ -1,6 +1,8 @@
 //! Recognises the DDLs that delete data, by their text. A pump and binlog files have no more than that.
 
 use super::accident::AccidentKind;
+use crate::cursor::Cursor;
+use crate::ddl::kind::Verb;
 use crate::ddl::{Statement, StatementEffect, Subject};
 use crate::sql::{Token, tokens};
 
@@ -12,16 +14,14 @@ const HARMLESS_DROPS: [&str; 8] =
 pub(super) fn losses(database: &str, query: &str) -> Vec<(AccidentKind, String, String)> {
     let statement = Statement::parse(query);
     let words: Vec<Token<'_>> = tokens(statement.text).collect();
-    let is = |index: usize, wanted: &[&str]| {
-        words.get(index).is_some_and(|word| wanted.iter().any(|wanted| word.is_word(wanted)))
-    };
+    let cursor = Cursor::new(&words);
     let mut losses = Vec::new();
     for effect in statement.effects() {
         match effect {
             StatementEffect::DropDatabase(name) => {
                 losses.push((AccidentKind::Drop, (Some(name), "*".to_owned())))
             }
-            StatementEffect::Drop(name) if is(1, &["table", "tables"]) => {
+            StatementEffect::Drop(name) if cursor.is_at_any(&["drop table", "drop tables"]) => {
                 losses.push((AccidentKind::Drop, name))
             }
             StatementEffect::Truncate(name) => losses.push((AccidentKind::Truncate, name)),
@@ -29,21 +29,29 @@ pub(super) fn losses(database: &str, query: &str) -> Vec<(AccidentKind, String, 
         }
     }
     if let Subject::Tables(names) = &statement.subject
-        && is(0, &["alter"])
+        && Verb::of(statement.text) == Some(Verb::Alter)
     {
-        let kind = (0..words.len()).find_map(|index| {
-            let has_partition =
-                is(index + 1, &["partition"]) || is(index + 1, &["first"]) && is(index + 2, &["partition"]);
-            match is(index, &["drop"]) {
-                true if has_partition => Some(AccidentKind::DropPartition),
-                true => (!is(index + 1, &HARMLESS_DROPS)).then_some(AccidentKind::DropColumn),
-                false => (has_partition && is(index, &["truncate"])).then_some(AccidentKind::Truncate),
-            }
-        });
-        losses.extend(kind.zip(names.first().cloned()));
+        losses.extend(first_loss_in_alter(cursor).zip(names.first().cloned()));
     }
     losses
         .into_iter()
         .map(|(kind, (named, table))| (kind, named.unwrap_or_else(|| database.to_owned()), table))
         .collect()
+}
+
+/// Finds the first clause of an ALTER TABLE that deletes data.
+fn first_loss_in_alter(mut cursor: Cursor<'_>) -> Option<AccidentKind> {
+    while let Some(word) = cursor.take_token() {
+        let partition_follows = cursor.is_at_any(&["partition", "first partition"]);
+        if word.is_word("truncate") && partition_follows {
+            return Some(AccidentKind::Truncate);
+        }
+        if word.is_word("drop") && partition_follows {
+            return Some(AccidentKind::DropPartition);
+        }
+        if word.is_word("drop") && !cursor.is_at_any(&HARMLESS_DROPS) {
+            return Some(AccidentKind::DropColumn);
+        }
+    }
+    None
 }

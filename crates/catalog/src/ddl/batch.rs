@@ -5,8 +5,8 @@
 
 use std::collections::HashMap;
 
-use super::parser::Subject;
 use super::statement::Statement;
+use super::subject::Subject;
 use super::views::creation_order;
 use crate::meta::job_type;
 use crate::sql::tokens;

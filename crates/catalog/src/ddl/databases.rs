@@ -1,51 +1,46 @@
 //! Renames databases in the text of a statement.
 
+use super::kind::Object;
+use crate::cursor::Cursor;
 use crate::sql::{Token, backtick, tokens};
 
 /// Replaces database names: after `USE` and `DATABASE`, and in front of table names. `new_name` gets each
 /// name, and returns `None` to keep it.
 pub fn rename_databases(text: &str, new_name: impl Fn(&str) -> Option<String>) -> String {
-    let all_tokens: Vec<Token<'_>> = tokens(text).collect();
-    let is_dot =
-        |at: Option<usize>| at.and_then(|at| all_tokens.get(at)).is_some_and(|token| token.is_symbol('.'));
-    let (mut out, mut from) = (String::with_capacity(text.len()), 0);
-    // The tokens of the current statement so far.
-    let mut head: Vec<&Token<'_>> = Vec::new();
-    for (at, token) in all_tokens.iter().enumerate() {
-        if token.is_symbol(';') {
-            head.clear();
-            continue;
+    let words: Vec<Token<'_>> = tokens(text).collect();
+    let mut out = String::with_capacity(text.len());
+    let mut copied = 0;
+    for statement in words.split(|word| word.is_symbol(';')) {
+        let mut cursor = Cursor::new(statement);
+        while let Some(token) = cursor.peek() {
+            let follows_dot = cursor.previous().is_some_and(|word| word.is_symbol('.'));
+            let qualifies = cursor.is_at_qualifier() && !follows_dot;
+            if (qualifies || is_at_database_name(cursor))
+                && let Some(new_name) = token.name().and_then(|name| new_name(&name))
+            {
+                out.push_str(text.get(copied..token.start).unwrap_or_default());
+                out.push_str(&backtick(&new_name));
+                copied = token.end();
+            }
+            cursor.skip(1);
         }
-        let qualifies = is_dot(Some(at + 1)) && !is_dot(at.checked_sub(1));
-        if (qualifies || names_database(&head, token))
-            && let Some(new_name) = token.name().and_then(|name| new_name(&name))
-        {
-            out.push_str(text.get(from..token.start).unwrap_or_default());
-            out.push_str(&backtick(&new_name));
-            from = token.end();
-        }
-        head.push(token);
     }
-    out + text.get(from..).unwrap_or_default()
+    out + text.get(copied..).unwrap_or_default()
 }
 
-/// Whether `token` is the database name in a `USE` or a statement such as `CREATE DATABASE IF NOT EXISTS`.
-fn names_database(head: &[&Token<'_>], token: &Token<'_>) -> bool {
-    let is = |at: usize, words: &[&str]| {
-        head.get(at).is_some_and(|token| words.iter().any(|word| token.is_word(word)))
-    };
-    let condition = ["if", "not", "exists"];
-    let only_conditions =
-        |rest: &[&Token<'_>]| rest.iter().all(|t| condition.iter().any(|word| t.is_word(word)));
-    match head {
-        [_] => is(0, &["use"]),
-        [_, _, rest @ ..] => {
-            is(1, &["database", "schema"])
-                && only_conditions(rest)
-                && !condition.iter().any(|word| token.is_word(word))
-        }
-        [] => false,
+/// Whether the next token is the name in a `USE`, or in a statement such as `CREATE DATABASE`.
+fn is_at_database_name(cursor: Cursor<'_>) -> bool {
+    const CONDITION: [&str; 3] = ["if", "not", "exists"];
+    let mut head = Cursor::new(cursor.before());
+    let Some(verb) = head.take_token() else { return false };
+    if head.is_at_end() {
+        return verb.is_word("use");
     }
+    if Object::take(&mut head) != Some(Object::Database) {
+        return false;
+    }
+    while head.take_any(&CONDITION) {}
+    head.is_at_end() && !cursor.is_at_any(&CONDITION)
 }
 
 #[cfg(test)]

@@ -1,8 +1,10 @@
 //! Infers from a DDL's text how it changes tables and their rows.
 
-use super::parser::{Name, Parser, closing_bracket, split_at_commas};
+use super::kind::{DdlKind, Object, Verb};
+use super::subject::{take_database, take_indexed_table, take_one_table, take_table_list};
+use crate::cursor::{Cursor, Name, split_at_commas};
 use crate::ddl::statement::Statement;
-use crate::sql::{Token, TokenKind, tokens};
+use crate::sql::{Token, tokens};
 
 /// An effect of a statement. Names include the database, if the text or a preceding USE has it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,7 +52,7 @@ impl Statement<'_> {
     /// The statement's effects on tables and rows. A statement that is not recognised has none.
     pub fn effects(&self) -> Vec<StatementEffect> {
         let words: Vec<Token<'_>> = tokens(self.text).collect();
-        let mut effects = effects_of(&words);
+        let mut effects = effects_of(Cursor::new(&words)).unwrap_or_default();
         let add_database = |name: &mut Name| name.0 = name.0.take().or_else(|| self.database.clone());
         for effect in &mut effects {
             match effect {
@@ -96,23 +98,21 @@ impl Statement<'_> {
     /// is empty, and the second value is the table whose columns are copied.
     pub fn generated_columns(&self) -> (Vec<String>, Option<Name>) {
         let words: Vec<Token<'_>> = tokens(self.text).collect();
-        let mut parser = Parser { words: &words, at: 0 };
-        let verb = ["create", "alter"].into_iter().find(|verb| parser.take_word(verb));
-        if verb.is_none() || parser.take_object_kind() != Some("table") {
+        let mut cursor = Cursor::new(&words);
+        let create = match DdlKind::take(&mut cursor) {
+            Some(DdlKind { verb: Verb::Create, object: Object::Table, .. }) => true,
+            Some(DdlKind { verb: Verb::Alter, object: Object::Table, .. }) => false,
+            _ => return (Vec::new(), None),
+        };
+        if take_one_table(&mut cursor).is_none() {
             return (Vec::new(), None);
         }
-        parser.skip_if_exists();
-        if parser.table().is_none() {
-            return (Vec::new(), None);
-        }
-        let create = verb == Some("create");
-        let opened = create && parser.take_mark('(');
-        if create && parser.take_word("like") {
+        let opened = create && cursor.take("(");
+        if create && cursor.take("like") {
             let add_database = |(database, table): Name| (database.or_else(|| self.database.clone()), table);
-            return (Vec::new(), parser.table().map(add_database));
+            return (Vec::new(), cursor.take_table().map(add_database));
         }
-        let rest = words.get(parser.at..).unwrap_or_default();
-        let rest = if opened { rest.get(..closing_bracket(rest)).unwrap_or(rest) } else { rest };
+        let rest = if opened { cursor.rest_in_brackets() } else { cursor.rest() };
         let parts = split_at_commas(rest).into_iter().flat_map(split_added_columns);
         (parts.filter_map(generated_column).collect(), None)
     }
@@ -120,174 +120,162 @@ impl Statement<'_> {
 
 /// Splits `ADD COLUMN (a …, b …)` into its column definitions. Returns any other clause unchanged.
 fn split_added_columns<'a>(part: &'a [Token<'a>]) -> Vec<&'a [Token<'a>]> {
-    let mut parser = Parser { words: part, at: 0 };
-    let adds = parser.take_word("add");
-    parser.take_word("column");
-    parser.skip_if_exists();
-    if !adds || !parser.take_mark('(') {
-        return vec![part];
+    let mut cursor = Cursor::new(part);
+    let adds = cursor.take("add");
+    cursor.take("column");
+    cursor.skip_if_exists();
+    match cursor.take_brackets() {
+        Some(list) if adds => split_at_commas(list),
+        _ => vec![part],
     }
-    let list = part.get(parser.at..).unwrap_or_default();
-    split_at_commas(list.get(..closing_bracket(list)).unwrap_or(list))
 }
 
 /// The column's name, if this part of a CREATE TABLE or ALTER TABLE defines a generated column.
 fn generated_column(part: &[Token<'_>]) -> Option<String> {
-    let mut parser = Parser { words: part, at: 0 };
-    if parser.take_any(&["add", "modify", "change"]) {
-        let changed = part.first().is_some_and(|word| word.is_word("change"));
-        parser.take_word("column");
-        parser.skip_if_exists();
-        if changed {
-            parser.take_name()?;
-        }
+    let mut cursor = Cursor::new(part);
+    let has_old_name = cursor.is_at("change");
+    if cursor.take_any(&["add", "modify", "change"]) {
+        cursor.take("column");
+        cursor.skip_if_exists();
     }
-    let mut depth = 0u32;
-    let is_generated = part.windows(2).any(|pair| {
-        match pair.first().map(|word| word.kind) {
-            Some(TokenKind::Symbol('(')) => depth += 1,
-            Some(TokenKind::Symbol(')')) => depth = depth.saturating_sub(1),
-            _ => {}
-        }
-        depth == 0 && matches!(pair, [word, open] if word.is_word("as") && open.is_symbol('('))
-    });
-    let name = parser.take_name()?;
-    is_generated.then_some(name)
+    if has_old_name {
+        cursor.take_name()?;
+    }
+    cursor.take_name().filter(|_| has_generation_clause(part))
 }
 
-fn effects_of(words: &[Token<'_>]) -> Vec<StatementEffect> {
-    let mut parser = Parser { words, at: 0 };
-    let to_list = |effect: Option<StatementEffect>| effect.into_iter().collect();
-    if parser.take_word("truncate") {
-        parser.take_word("table");
-        return to_list(parser.table().map(StatementEffect::Truncate));
+/// Whether a column's definition has `AS (` outside of brackets.
+fn has_generation_clause(definition: &[Token<'_>]) -> bool {
+    let mut cursor = Cursor::new(definition);
+    while !cursor.is_at_end() {
+        if cursor.is_at("as (") {
+            return true;
+        }
+        if cursor.take_brackets().is_none() {
+            cursor.skip(1);
+        }
     }
-    if parser.take_word("rename") {
-        parser.take_word("table");
-        return rename_effects(&mut parser);
+    false
+}
+
+/// Returns `None` for a statement that is not recognised.
+fn effects_of(mut cursor: Cursor<'_>) -> Option<Vec<StatementEffect>> {
+    if cursor.is_at_any(&["flashback cluster", "recover cluster"]) {
+        return Some(vec![StatementEffect::FlashbackCluster]);
     }
-    if parser.take_word("recover") || parser.take_word("flashback") {
-        return to_list(recover_effect(&mut parser));
-    }
-    let verb = ["create", "alter", "drop"].into_iter().find(|verb| parser.take_word(verb));
-    let Some(verb) = verb else { return Vec::new() };
-    let unique = words.get(1).is_some_and(|word| word.is_word("unique"));
-    let Some(object) = parser.take_object_kind() else { return Vec::new() };
-    match (verb, object) {
-        ("create", "database") => to_list(parser.database_name().map(StatementEffect::CreateDatabase)),
-        ("drop", "database") => to_list(parser.database_name().map(StatementEffect::DropDatabase)),
-        ("drop", "index") => {
-            to_list(parser.indexed_table().map(|table| StatementEffect::ChangeKeys { table, primary: false }))
+    let creates_unique = cursor.is_at("create unique");
+    let DdlKind { verb, object, .. } = DdlKind::take(&mut cursor)?;
+    Some(match (verb, object) {
+        (Verb::Create, Object::Database) => {
+            vec![StatementEffect::CreateDatabase(take_database(&mut cursor)?)]
         }
-        ("create", "index") if unique => {
-            to_list(parser.indexed_table().map(|table| StatementEffect::ChangeKeys { table, primary: false }))
+        (Verb::Create, Object::Table) => vec![StatementEffect::CreateTable(take_one_table(&mut cursor)?)],
+        (Verb::Create, Object::View | Object::Sequence) => {
+            vec![StatementEffect::CreateViewOrSequence(take_one_table(&mut cursor)?)]
         }
-        ("drop", _) => parser.table_list().into_iter().map(StatementEffect::Drop).collect(),
-        ("create", "table") => {
-            parser.skip_if_exists();
-            to_list(parser.table().map(StatementEffect::CreateTable))
+        (Verb::Create, Object::Index) if !creates_unique => Vec::new(),
+        (Verb::Create | Verb::Drop, Object::Index) => {
+            let table = take_indexed_table(&mut cursor)?;
+            vec![StatementEffect::ChangeKeys { table, primary: false }]
         }
-        ("create", "view" | "sequence") => {
-            parser.skip_if_exists();
-            to_list(parser.table().map(StatementEffect::CreateViewOrSequence))
+        (Verb::Drop, Object::Database) => vec![StatementEffect::DropDatabase(take_database(&mut cursor)?)],
+        (Verb::Drop, _) => take_table_list(&mut cursor).into_iter().map(StatementEffect::Drop).collect(),
+        (Verb::Alter, Object::Table) => {
+            let table = take_one_table(&mut cursor)?;
+            let clauses = split_at_commas(cursor.rest());
+            clauses.into_iter().flat_map(|clause| alter_effects(&table, clause)).collect()
         }
-        ("alter", "table") => {
-            parser.skip_if_exists();
-            let Some(table) = parser.table() else { return Vec::new() };
-            let rest = words.get(parser.at..).unwrap_or_default();
-            split_at_commas(rest).into_iter().flat_map(|part| alter_effects(&table, part)).collect()
+        (Verb::Truncate, _) => vec![StatementEffect::Truncate(cursor.take_table()?)],
+        (Verb::Rename, _) => rename_effects(&mut cursor),
+        (Verb::Recover | Verb::Flashback, Object::Database) => {
+            let (_, database) = take_recovered_name(&mut cursor)?;
+            vec![StatementEffect::RecoverDatabase(database)]
+        }
+        (Verb::Recover | Verb::Flashback, Object::Table) => {
+            vec![StatementEffect::Recover(take_recovered_name(&mut cursor)?)]
         }
         _ => Vec::new(),
-    }
+    })
 }
 
-fn rename_effects(parser: &mut Parser<'_>) -> Vec<StatementEffect> {
+fn rename_effects(cursor: &mut Cursor<'_>) -> Vec<StatementEffect> {
     let mut out = Vec::new();
-    while let Some(from) = parser.table() {
-        if !parser.take_word("to") {
+    while let Some(from) = cursor.take_table() {
+        if !cursor.take("to") {
             break;
         }
-        let Some(to) = parser.table() else { break };
+        let Some(to) = cursor.take_table() else { break };
         out.push(StatementEffect::Rename { from, to });
-        if !parser.take_mark(',') {
+        if !cursor.take(",") {
             break;
         }
     }
     out
 }
 
-/// Parses the rest of a RECOVER or FLASHBACK.
-fn recover_effect(parser: &mut Parser<'_>) -> Option<StatementEffect> {
-    if parser.take_any(&["cluster"]) {
-        return Some(StatementEffect::FlashbackCluster);
-    }
-    let database = parser.take_any(&["database", "schema"]);
-    if !database && !parser.take_word("table") {
-        return None;
-    }
-    let name = parser.table()?;
-    let name = if parser.take_word("to") { parser.table()? } else { name };
-    Some(if database { StatementEffect::RecoverDatabase(name.1) } else { StatementEffect::Recover(name) })
+/// Takes `name [TO new_name]`, and returns the name that the recovered object gets.
+fn take_recovered_name(cursor: &mut Cursor<'_>) -> Option<Name> {
+    let name = cursor.take_table()?;
+    if cursor.take("to") { cursor.take_table() } else { Some(name) }
 }
 
 fn alter_effects(table: &Name, part: &[Token<'_>]) -> Vec<StatementEffect> {
-    let mut parser = Parser { words: part, at: 0 };
+    let mut cursor = Cursor::new(part);
     let column = |name: Option<String>| {
         name.map(|name| StatementEffect::ChangeColumns(table.clone(), vec![name])).into_iter().collect()
     };
     let keys = |primary| vec![StatementEffect::ChangeKeys { table: table.clone(), primary }];
     let partitions = || vec![StatementEffect::ChangePartitions(table.clone())];
-    let has = |word: &str| part.iter().any(|token| token.is_word(word));
-    if parser.take_word("add") {
-        return match (has("primary"), has("unique")) {
+    if cursor.take("add") {
+        return match (cursor.has_ahead("primary"), cursor.has_ahead("unique")) {
             (false, false) => Vec::new(),
             (primary, _) => keys(primary),
         };
     }
-    if parser.take_any(&["change", "modify"]) {
-        parser.take_word("column");
-        parser.skip_if_exists();
-        return column(parser.take_name());
+    if cursor.take_any(&["change", "modify"]) {
+        cursor.take("column");
+        cursor.skip_if_exists();
+        return column(cursor.take_name());
     }
-    if parser.take_word("rename") {
-        if parser.take_word("column") {
-            return column(parser.take_name());
+    if cursor.take("rename") {
+        if cursor.take("column") {
+            return column(cursor.take_name());
         }
-        if parser.take_any(&["index", "key"]) {
+        if cursor.take_any(&["index", "key"]) {
             return Vec::new();
         }
-        let _ = parser.take_any(&["to", "as"]) || parser.take_mark('=');
-        let to = parser.table();
+        cursor.take_any(&["to", "as", "="]);
+        let to = cursor.take_table();
         return to.map(|to| StatementEffect::Rename { from: table.clone(), to }).into_iter().collect();
     }
-    if parser.take_word("exchange") {
-        parser.at = part.iter().position(|token| token.is_word("table")).map_or(part.len(), |at| at + 1);
+    if cursor.take("exchange") {
+        cursor.skip_past("table");
         return partitions()
             .into_iter()
-            .chain(parser.table().map(StatementEffect::ChangePartitions))
+            .chain(cursor.take_table().map(StatementEffect::ChangePartitions))
             .collect();
     }
-    if parser.take_word("truncate") {
+    if cursor.take("truncate") {
         return partitions();
     }
-    if !parser.take_word("drop") {
+    if !cursor.take("drop") {
         return Vec::new();
     }
-    if parser.take_word("primary") {
+    if cursor.take("primary") {
         return keys(true);
     }
-    if parser.take_any(&["index", "key"]) {
+    if cursor.take_any(&["index", "key"]) {
         return keys(false);
     }
-    if parser.take_word("partition") {
+    if cursor.take("partition") {
         return partitions();
     }
-    if parser.take_any(&["foreign", "check", "constraint"]) {
+    if cursor.take_any(&["foreign", "check", "constraint"]) {
         return Vec::new();
     }
-    parser.take_word("column");
-    parser.skip_if_exists();
-    column(parser.take_name())
+    cursor.take("column");
+    cursor.skip_if_exists();
+    column(cursor.take_name())
 }
 
 #[cfg(test)]

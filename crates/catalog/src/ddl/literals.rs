@@ -16,6 +16,19 @@ pub fn unquoted_text(quoted: &str) -> String {
     value_of(quoted, Backslash::Escapes)
 }
 
+/// Like [`unquoted_text`], but also reads a string that lacks its closing quote.
+pub fn string_value(token: &Token<'_>) -> String {
+    let text = token.text;
+    if is_closed(token, Backslash::Escapes) {
+        return unquoted_text(text);
+    }
+    // An unpaired backslash at the end escapes nothing, and is dropped.
+    let backslashes = text.bytes().rev().take_while(|byte| *byte == b'\\').count();
+    let text = &text[..text.len() - backslashes % 2];
+    let quote = text.get(..1).unwrap_or_default();
+    unquoted_text(&format!("{text}{quote}"))
+}
+
 /// See <https://dev.mysql.com/doc/refman/8.4/en/string-literals.html>.
 fn value_of(quoted: &str, backslash: Backslash) -> String {
     let quote = if quoted.starts_with('"') { '"' } else { '\'' };
@@ -150,6 +163,15 @@ mod tests {
             text,
             &[SchemaChange::CreateTable(TableRef { schema: "d".into(), table: Arc::new(table) })],
         )
+    }
+
+    #[test]
+    fn a_string_has_a_value_without_its_closing_quote() {
+        for (sql, expected) in
+            [(r"'a''\n'", "a'\n"), ("\"a", "a"), (r"'a\'", "a'"), (r"'a\", "a"), (r"'a\\", r"a\"), ("'", "")]
+        {
+            assert_eq!(string_value(&tokens(sql).next().unwrap()), expected, "{sql}");
+        }
     }
 
     #[test]

@@ -12,11 +12,13 @@
 mod batch;
 mod databases;
 mod effect;
-mod literals;
+pub(crate) mod kind;
+pub(crate) mod literals;
 mod parser;
 mod query_names;
 mod rewrite;
 mod statement;
+mod subject;
 mod table_names;
 mod text_column;
 mod text_schema;
@@ -27,10 +29,12 @@ pub use batch::{join_batch, split_batch, split_statements};
 pub use databases::rename_databases;
 pub use effect::StatementEffect;
 pub use literals::{strings_in, unquoted_text, with_exact_strings};
-pub use parser::{Name, Subject};
 pub use rewrite::AddedPrimaryKey;
 pub use statement::Statement;
+pub use subject::Subject;
 pub use table_names::rename_tables;
 pub use text_schema::TextSchema;
 pub use views::creation_order;
 pub(crate) use views::{stored_query, takes_database_from_session};
+
+pub use crate::cursor::Name;

@@ -1,6 +1,8 @@
 //! Rewrites TiDB-specific syntax for destinations that do not support it.
 
-use super::parser::{Name, Parser, closing_bracket, split_at_commas};
+use super::kind::{DdlKind, Object, Verb};
+use super::subject::take_one_table;
+use crate::cursor::{Cursor, Name, depth_after, split_at_commas};
 use crate::ddl::effect::StatementEffect;
 use crate::ddl::statement::Statement;
 use crate::sql::{Token, TokenKind, backtick, tokens};
@@ -17,68 +19,63 @@ pub struct AddedPrimaryKey {
 /// An ALTER TABLE.
 struct Alter<'a> {
     table: Name,
-    words: Vec<Token<'a>>,
-    /// The position in `words` of the first clause, after the table's name.
-    first: usize,
+    /// A cursor at the first clause, after the table's name.
+    clauses: Cursor<'a>,
 }
 
-impl<'a> Statement<'a> {
-    fn alter(&self) -> Option<Alter<'a>> {
-        let words: Vec<Token<'a>> = tokens(self.text).collect();
-        let mut parser = Parser { words: &words, at: 0 };
-        if !parser.take_word("alter") || parser.take_object_kind() != Some("table") {
+impl<'a> Alter<'a> {
+    /// Returns `None` for other statements.
+    fn parse(words: &'a [Token<'a>]) -> Option<Self> {
+        let mut cursor = Cursor::new(words);
+        let kind = DdlKind::take(&mut cursor)?;
+        if kind.verb != Verb::Alter || kind.object != Object::Table {
             return None;
         }
-        parser.skip_if_exists();
-        let (database, table) = parser.table()?;
-        let table = (database.or_else(|| self.database.clone()), table);
-        let first = parser.at;
-        Some(Alter { table, words, first })
+        let table = take_one_table(&mut cursor)?;
+        Some(Alter { table, clauses: cursor })
     }
+}
 
+impl Statement<'_> {
     /// Splits a DROP or TRUNCATE PARTITION into one statement per partition. Empty for other statements.
     pub fn partitions_one_by_one(&self) -> Vec<String> {
-        let Some(Alter { words, first, .. }) = self.alter() else { return Vec::new() };
-        let is = |at: usize, word: &str| words.get(at).is_some_and(|token| token.is_word(word));
-        if !(is(first, "drop") || is(first, "truncate")) || !is(first + 1, "partition") {
+        let words: Vec<Token<'_>> = tokens(self.text).collect();
+        let Some(Alter { mut clauses, .. }) = Alter::parse(&words) else { return Vec::new() };
+        if !clauses.take_any(&["drop partition", "truncate partition"]) {
             return Vec::new();
         }
-        let names = if is(first + 2, "if") { first + 4 } else { first + 2 };
-        let head = words.get(first + 1).and_then(|word| self.text.get(..word.end())).unwrap_or_default();
+        let head = clauses.previous().and_then(|word| self.text.get(..word.end())).unwrap_or_default();
         // Do not split a clause in an executable comment (`/*! … */`): `head` would leave the comment open.
         if head.rfind("/*") > head.rfind("*/") {
             return Vec::new();
         }
-        let names = words.get(names..).unwrap_or_default().iter().filter_map(Token::name);
+        if clauses.take("if") {
+            clauses.skip(1); // EXISTS
+        }
+        let names = clauses.rest().iter().filter_map(Token::name);
         names.map(|name| format!("{head} {}", backtick(&name))).collect()
     }
 
     /// The primary key that the statement adds to a table; `None`: it adds none.
     pub fn added_primary_key(&self) -> Option<AddedPrimaryKey> {
-        let Alter { table, words, first } = self.alter()?;
-        let clauses = words.get(first..)?;
-        let key = clauses
-            .windows(2)
-            .position(|pair| matches!(pair, [a, b] if a.is_word("primary") && b.is_word("key")))?;
-        let open = clauses.iter().skip(key).position(|token| token.is_symbol('('))? + key;
-        let (mut columns, mut depth, mut begins) = (Vec::new(), 0u32, true);
-        for token in clauses.iter().skip(open + 1) {
-            match token.kind {
-                TokenKind::Symbol('(') => depth += 1,
-                TokenKind::Symbol(')') if depth == 0 => break,
-                TokenKind::Symbol(')') => depth -= 1,
-                TokenKind::Symbol(',') => begins = true,
-                _ if std::mem::take(&mut begins) => columns.extend(token.name()),
-                _ => {}
-            }
+        let words: Vec<Token<'_>> = tokens(self.text).collect();
+        let Alter { table: (database, table), mut clauses } = Alter::parse(&words)?;
+        if !clauses.skip_past("primary key") || !clauses.skip_past("(") {
+            return None;
         }
+        let mut columns = Vec::new();
+        for part in clauses.rest_in_brackets().split(|token| token.is_symbol(',')) {
+            let first = part.iter().find(|token| !matches!(token.kind, TokenKind::Symbol('(' | ')')));
+            columns.extend(first.and_then(Token::name));
+        }
+        let table = (database.or_else(|| self.database.clone()), table);
         Some(AddedPrimaryKey { table, columns })
     }
 
     /// Adds `clause` to an ALTER TABLE, in front of its other clauses; `None` for other statements.
     pub fn with_first_clause(&self, clause: &str) -> Option<String> {
-        let Alter { words, first, .. } = self.alter()?;
-        let name = words.get(first.checked_sub(1)?)?;
+        let words: Vec<Token<'_>> = tokens(self.text).collect();
+        let name = Alter::parse(&words)?.clauses.previous()?;
         let (head, rest) = self.text.split_at_checked(name.end())?;
         Some(format!("{head} {clause},{rest}"))
     }
@@ -87,11 +84,12 @@ impl<'a> Statement<'a> {
     /// and the word ENFORCED. `None`: there is nothing to remove.
     pub fn without_mysql_8_parts(&self) -> Option<String> {
         let words: Vec<Token<'_>> = tokens(self.text).collect();
-        let list = match self.alter() {
-            Some(Alter { first, .. }) => words.get(first..)?,
+        let list = match Alter::parse(&words) {
+            Some(alter) => alter.clauses.rest(),
             None if matches!(self.effects()[..], [StatementEffect::CreateTable(_)]) => {
-                let rest = words.get(words.iter().position(|word| word.is_symbol('('))? + 1..)?;
-                rest.get(..closing_bracket(rest))?
+                let mut cursor = Cursor::new(&words);
+                cursor.take_until(|word| word.is_symbol('('));
+                cursor.take_brackets()?
             }
             None => return None,
         };
@@ -112,9 +110,12 @@ impl<'a> Statement<'a> {
         }
         // The text between two parts may end a comment, so only the tokens of a removed part and one comma go.
         let is_kept = |word: &Token<'_>| kept.iter().any(|part| part.contains(word));
-        let (mut text, mut from, mut needs_comma) = (String::new(), 0, false);
-        for (at, word) in list.iter().enumerate() {
-            let is_separator = word.is_symbol(',') && needs_comma && list.get(at + 1).is_some_and(is_kept);
+        let mut text = String::new();
+        let mut from = 0;
+        let mut needs_comma = false;
+        let mut cursor = Cursor::new(list);
+        while let Some(word) = cursor.take_token() {
+            let is_separator = word.is_symbol(',') && needs_comma && cursor.peek().is_some_and(is_kept);
             needs_comma |= is_kept(word);
             if !is_kept(word) && !is_separator {
                 text.push_str(self.text.get(from..word.start)?);
@@ -130,28 +131,23 @@ impl<'a> Statement<'a> {
     /// write, or `None` to keep the text.
     pub fn with_collations(&self, collation: impl Fn(&str, Option<&str>) -> Option<String>) -> String {
         let words: Vec<Token<'_>> = tokens(self.text).collect();
-        let (mut out, mut from, mut depth) = (String::with_capacity(self.text.len()), 0, 0u32);
-        for (at, token) in words.iter().enumerate() {
-            match token.kind {
-                TokenKind::Symbol('(') => depth += 1,
-                TokenKind::Symbol(')') => depth = depth.saturating_sub(1),
-                _ => {}
-            }
+        let mut out = String::with_capacity(self.text.len());
+        let mut from = 0;
+        let mut depth = 0;
+        let mut cursor = Cursor::new(&words);
+        while let Some(token) = cursor.take_token() {
+            depth = depth_after(token, depth);
             // Deeper brackets belong to expressions.
             if depth > 1 {
                 continue;
             }
-            let names_charset = token.is_word("charset")
-                || token.is_word("set")
-                    && at > 0
-                    && words.get(at - 1).is_some_and(|t| t.is_word("character"));
+            let names_charset = token.is_word("charset") || token.is_word("character") && cursor.take("set");
             let names_collation = token.is_word("collate");
-            if !names_charset && !names_collation || names_charset && has_collation(&words, at) {
+            if !names_charset && !names_collation || names_charset && has_collation(cursor) {
                 continue;
             }
-            let is_equals = words.get(at + 1).is_some_and(|token| token.is_symbol('='));
-            let name = words.get(at + 1 + usize::from(is_equals));
-            let Some(name) = name.filter(|token| token.kind == TokenKind::Word) else { continue };
+            cursor.take("=");
+            let Some(name) = cursor.peek().filter(|token| token.kind == TokenKind::Word) else { continue };
             let charset = name.text.split_once('_').map_or(name.text, |(charset, _)| charset);
             let Some(new) = collation(charset, names_collation.then_some(name.text)) else { continue };
             let keep = if names_collation { name.start } else { name.end() };
@@ -164,14 +160,13 @@ impl<'a> Statement<'a> {
 }
 
 fn is_expression_index(part: &[Token<'_>]) -> bool {
-    let mut parser = Parser { words: part, at: 0 };
-    parser.take_word("add");
-    let starts_expression = |pair: &[Token<'_>]| matches!(pair, [a, b] if (a.is_symbol('(') || a.is_symbol(',')) && b.is_symbol('('));
-    parser.take_any(&["index", "key", "unique"]) && part.windows(2).any(starts_expression)
+    let mut cursor = Cursor::new(part);
+    cursor.take("add");
+    cursor.take_any(&["index", "key", "unique"]) && (cursor.has_ahead("( (") || cursor.has_ahead(", ("))
 }
 
-/// Whether the definition containing `words[at]` has a COLLATE. Commas and enclosing brackets delimit a definition.
-fn has_collation(words: &[Token<'_>], at: usize) -> bool {
+/// Whether the definition around the cursor has a COLLATE. Commas and enclosing brackets delimit a definition.
+fn has_collation(cursor: Cursor<'_>) -> bool {
     let names_one = |words: &mut dyn Iterator<Item = &Token<'_>>, open: char, close: char| {
         let mut depth = 0u32;
         for token in words {
@@ -186,8 +181,7 @@ fn has_collation(words: &[Token<'_>], at: usize) -> bool {
         }
         false
     };
-    let (before, after) = words.split_at(at);
-    names_one(&mut after.iter(), '(', ')') || names_one(&mut before.iter().rev(), ')', '(')
+    names_one(&mut cursor.rest().iter(), '(', ')') || names_one(&mut cursor.before().iter().rev(), ')', '(')
 }
 
 #[cfg(test)]

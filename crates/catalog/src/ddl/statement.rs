@@ -1,6 +1,7 @@
 //! Parses the text of a DDL, to find its database and tables.
 
-use super::parser::{Parser, Subject};
+use super::subject::{Subject, take_subject};
+use crate::cursor::Cursor;
 use crate::sql::{Token, tokens};
 
 /// A DDL as the drainer writes it: ``use `db`; STATEMENT;``.
@@ -30,7 +31,7 @@ impl<'a> Statement<'a> {
         }
         let text = text.trim().trim_end_matches(|c: char| c == ';' || c.is_whitespace());
         let words: Vec<Token<'_>> = tokens(text).collect();
-        let mut subject = Parser { words: &words, at: 0 }.subject();
+        let mut subject = take_subject(&mut Cursor::new(&words)).unwrap_or(Subject::Other);
         if let Subject::Tables(tables) = &mut subject {
             for (db, _) in tables {
                 *db = db.take().or_else(|| database.clone());
@@ -42,25 +43,31 @@ impl<'a> Statement<'a> {
     /// Rewrites a CREATE GLOBAL TEMPORARY TABLE as a plain CREATE TABLE; `None` for other statements.
     pub fn as_plain_table(&self) -> Option<String> {
         let words: Vec<Token<'_>> = tokens(self.text).collect();
-        let says = |at: usize, phrase: &[&str]| {
-            (at..).zip(phrase).all(|(at, word)| words.get(at).is_some_and(|token| token.is_word(word)))
-        };
-        let end = |at: usize| words.get(at).map(Token::end);
-        let text = |from: usize, to: usize| self.text.get(from..to);
-        if !says(0, &["create", "global", "temporary", "table"]) {
+        let mut cursor = Cursor::new(&words);
+        if !cursor.take("create global temporary table") {
             return None;
         }
-        let (verb, body) = (end(0)?, end(2)?);
+        let [create, _global, temporary, _table] = cursor.before() else { return None };
+        let modifiers = create.end()..temporary.end();
         // No rewrite is needed for `/*T! GLOBAL TEMPORARY */`, because other servers ignore the comment.
-        if text(verb, body)?.contains("/*") {
+        if self.text.get(modifiers.clone())?.contains("/*") {
             return None;
         }
-        let on_commit = (4..words.len()).rfind(|at| says(*at, &["on", "commit", "delete", "rows"]));
-        let (options, rest) = match on_commit {
-            Some(at) => (end(at - 1)?, end(at + 3)?),
-            None => (self.text.len(), self.text.len()),
-        };
-        Some([text(0, verb)?, text(body, options)?, text(rest, self.text.len())?].concat())
+        let mut on_commit = None;
+        while !cursor.is_at_end() {
+            let start = cursor.previous()?.end();
+            if cursor.take("on commit delete rows") {
+                on_commit = Some(start..cursor.previous()?.end());
+            } else {
+                cursor.skip(1);
+            }
+        }
+        let mut text = self.text.to_owned();
+        if let Some(on_commit) = on_commit {
+            text.replace_range(on_commit, "");
+        }
+        text.replace_range(modifiers, "");
+        Some(text)
     }
 }
 

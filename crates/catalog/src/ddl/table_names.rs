@@ -1,7 +1,8 @@
 //! Renames tables, views and sequences in the text of a DDL.
 
-use super::parser::Parser;
-use super::query_names::{Edit, QueryNames, bytes_since, full_name};
+use super::kind::{Object, Verb};
+use super::query_names::{Edit, QueryNames, full_name};
+use crate::cursor::Cursor;
 use crate::sql::{Token, backtick, tokens};
 
 /// A table's name in the text.
@@ -59,58 +60,64 @@ pub fn rename_tables(
 /// Finds the tables in one statement, in order. If it creates a view, also returns the words of its query, whose tables
 /// are not in the list.
 fn mentions<'a>(words: &'a [Token<'a>]) -> (Vec<Mention>, &'a [Token<'a>]) {
-    let mut parser = Parser { words, at: 1 };
-    let is_verb = |verb: &str| words.first().is_some_and(|word| word.is_word(verb));
-    let kind = if is_verb("truncate") || is_verb("rename") {
-        parser.take_any(&["table", "tables"]);
-        Some("table")
-    } else {
-        parser.take_object_kind()
-    };
-    match kind {
-        None | Some("database") => return (Vec::new(), &[]),
-        Some("index") => parser.at += parser.rest().iter().take_while(|word| !word.is_word("on")).count() + 1,
-        // RECOVER TABLE BY JOB.
-        Some(_) if parser.take_word("by") => return (Vec::new(), &[]),
-        Some(_) => parser.skip_if_exists(),
+    let mut cursor = Cursor::new(words);
+    let verb = Verb::take(&mut cursor);
+    if verb.is_none() {
+        // Other statements name tables, too, such as ADMIN REPAIR TABLE.
+        cursor.skip(1);
     }
-    let mut found = Vec::from_iter(take_mention(&mut parser, Role::Table));
-    if is_verb("drop") || is_verb("rename") || is_verb("flashback") {
-        let role = if is_verb("flashback") { Role::BareTable } else { Role::Table };
-        while parser.take_mark(',') || parser.take_word("to") {
-            found.extend(take_mention(&mut parser, role));
-        }
-    } else if kind == Some("view") {
-        return (found, parser.rest());
+    let object = if matches!(verb, Some(Verb::Truncate | Verb::Rename)) {
+        cursor.take_any(&["table", "tables"]);
+        Some(Object::Table)
     } else {
-        found.extend(in_definition(parser));
+        Object::take_after_modifiers(&mut cursor)
+    };
+    match object {
+        None | Some(Object::Database) => return (Vec::new(), &[]),
+        Some(Object::Index) => {
+            cursor.skip_past("on");
+        }
+        // RECOVER TABLE BY JOB.
+        Some(_) if cursor.take("by") => return (Vec::new(), &[]),
+        Some(_) => cursor.skip_if_exists(),
+    }
+    let mut found = Vec::from_iter(take_mention(&mut cursor, Role::Table));
+    if matches!(verb, Some(Verb::Drop | Verb::Rename | Verb::Flashback)) {
+        let role = if verb == Some(Verb::Flashback) { Role::BareTable } else { Role::Table };
+        while cursor.take_any(&[",", "to"]) {
+            found.extend(take_mention(&mut cursor, role));
+        }
+    } else if object == Some(Object::View) {
+        return (found, cursor.rest());
+    } else {
+        found.extend(in_definition(cursor));
     }
     (found, &[])
 }
 
-fn take_mention(parser: &mut Parser<'_>, role: Role) -> Option<Mention> {
-    let first = parser.at;
-    let (database, table) = parser.table()?;
-    Some(Mention { bytes: bytes_since(parser, first), database, table, role })
+fn take_mention(cursor: &mut Cursor<'_>, role: Role) -> Option<Mention> {
+    let first = cursor.position();
+    let (database, table) = cursor.take_table()?;
+    Some(Mention { bytes: cursor.bytes_since(first), database, table, role })
 }
 
 /// Finds the other tables in a CREATE TABLE or ALTER TABLE.
-fn in_definition(mut parser: Parser<'_>) -> Vec<Mention> {
+fn in_definition(mut cursor: Cursor<'_>) -> Vec<Mention> {
     let mut found = Vec::new();
-    parser.take_mark('(');
-    let mut table_follows = parser.take_word("like");
-    while let Some(word) = parser.rest().first() {
+    cursor.take("(");
+    let mut table_follows = cursor.take("like");
+    while let Some(word) = cursor.peek() {
         if std::mem::take(&mut table_follows) {
-            found.extend(take_mention(&mut parser, Role::Table));
+            found.extend(take_mention(&mut cursor, Role::Table));
             continue;
         }
-        parser.at += 1;
+        cursor.skip(1);
         table_follows = match word.text.to_ascii_lowercase().as_str() {
             "references" => true,
-            "with" => parser.take_word("table"),
-            "nextval" => parser.take_mark('('),
-            "value" => parser.take_word("for"),
-            "rename" => parser.take_any(&["to", "as"]) || !parser.take_any(&["column", "index", "key"]),
+            "with" => cursor.take("table"),
+            "nextval" => cursor.take("("),
+            "value" => cursor.take("for"),
+            "rename" => cursor.take_any(&["to", "as"]) || !cursor.take_any(&["column", "index", "key"]),
             _ => false,
         };
     }

@@ -1,6 +1,6 @@
 //! Parses the definition of a column in the text of a DDL.
 
-use super::parser::Parser;
+use crate::cursor::Cursor;
 use crate::sql::{Token, TokenKind};
 use crate::{Column, ColumnType, flag, tp};
 
@@ -17,25 +17,26 @@ pub(crate) struct ColumnDefinition {
 
 /// Parses the rest of the words. They come from the statement `sql`. `charset` is the table's.
 pub(crate) fn parse_column(
-    parser: &mut Parser<'_>,
+    cursor: &mut Cursor<'_>,
     sql: &str,
     charset: &str,
 ) -> Result<ColumnDefinition, String> {
-    let name = parser.take_name().ok_or_else(|| parser.unknown())?;
-    let column = Column { name, ty: parse_type(parser, charset)?, public: true, ..Column::default() };
+    let name = cursor.take_name().ok_or_else(|| cursor.unknown())?;
+    let column = Column { name, ty: parse_type(cursor, charset)?, public: true, ..Column::default() };
     let mut definition = ColumnDefinition { column, ..ColumnDefinition::default() };
-    while !parser.rest().is_empty() {
-        parse_option(parser, sql, &mut definition).ok_or_else(|| parser.unknown())?;
+    while !cursor.is_at_end() {
+        parse_option(cursor, sql, &mut definition).ok_or_else(|| cursor.unknown())?;
     }
     Ok(definition)
 }
 
-fn parse_type(parser: &mut Parser<'_>, charset: &str) -> Result<ColumnType, String> {
-    let name = parser.take_name().ok_or_else(|| parser.unknown())?.to_lowercase();
-    parser.take_word("precision");
-    let arguments = parser.take_brackets().unwrap_or_default();
+fn parse_type(cursor: &mut Cursor<'_>, charset: &str) -> Result<ColumnType, String> {
+    let name = cursor.take_name().ok_or_else(|| cursor.unknown())?.to_lowercase();
+    cursor.take("precision");
+    let arguments = cursor.take_brackets().unwrap_or_default();
     let mut numbers = arguments.iter().filter_map(|word| word.text.parse::<i64>().ok());
-    let (length, scale) = (numbers.next(), numbers.next());
+    let length = numbers.next();
+    let scale = numbers.next();
     let (tp, flen, decimal) = match name.as_str() {
         "tinyint" | "bool" | "boolean" => (tp::TINY, -1, 0),
         "smallint" => (tp::SHORT, -1, 0),
@@ -82,42 +83,43 @@ fn set_charset(ty: &mut ColumnType, charset: &str) {
     } else {
         ("utf8mb4", "utf8mb4_bin")
     };
-    (ty.charset, ty.collate) = (charset.to_owned(), collate.to_owned());
+    ty.charset = charset.to_owned();
+    ty.collate = collate.to_owned();
 }
 
 /// `None`: the option is not known.
-fn parse_option(parser: &mut Parser<'_>, sql: &str, definition: &mut ColumnDefinition) -> Option<()> {
+fn parse_option(cursor: &mut Cursor<'_>, sql: &str, definition: &mut ColumnDefinition) -> Option<()> {
     let column = &mut definition.column;
-    if let Some(charset) = parser.take_charset() {
+    if let Some(charset) = cursor.take_charset() {
         set_charset(&mut column.ty, &charset);
-    } else if parser.take_any(&["unsigned", "zerofill"]) {
+    } else if cursor.take_any(&["unsigned", "zerofill"]) {
         column.ty.flag |= flag::UNSIGNED;
-    } else if parser.take_word("not") {
-        column.ty.flag |= if parser.take_word("null") { flag::NOT_NULL } else { 0 };
-    } else if parser.take_word("auto_increment") {
+    } else if cursor.take("not") {
+        column.ty.flag |= if cursor.take("null") { flag::NOT_NULL } else { 0 };
+    } else if cursor.take("auto_increment") {
         column.ty.flag |= flag::AUTO_INCREMENT;
-    } else if parser.take_word("default") {
-        parse_default(parser, sql, column)?;
-    } else if parser.take_word("as") {
-        source_text(parser.take_brackets()?, sql)?.clone_into(&mut column.generated_expr);
-    } else if parser.take_word("stored") {
+    } else if cursor.take("default") {
+        parse_default(cursor, sql, column)?;
+    } else if cursor.take("as") {
+        source_text(cursor.take_brackets()?, sql)?.clone_into(&mut column.generated_expr);
+    } else if cursor.take("stored") {
         column.generated_stored = true;
-    } else if parser.take_word("unique") {
-        parser.take_word("key");
+    } else if cursor.take("unique") {
+        cursor.take("key");
         definition.is_unique = true;
-    } else if parser.take_any(&["primary", "key"]) {
+    } else if cursor.take_any(&["primary", "key"]) {
         definition.is_primary = true;
-    } else if parser.take_word("first") {
+    } else if cursor.take("first") {
         definition.is_first = true;
-    } else if parser.take_word("after") {
-        definition.after = Some(parser.take_name()?);
-    } else if parser.take_word("references") {
-        parser.at += parser.rest().iter().take_while(|w| !w.is_word("first") && !w.is_word("after")).count();
-    } else if parser.take_any(&["comment", "collate", "constraint", "column_format", "storage", "update"]) {
-        parser.at += 1;
-        parser.take_brackets();
-    } else if parser.take_any(&OPTIONS_WITHOUT_EFFECT) {
-        parser.take_brackets();
+    } else if cursor.take("after") {
+        definition.after = Some(cursor.take_name()?);
+    } else if cursor.take("references") {
+        cursor.take_until(|word| word.is_word("first") || word.is_word("after"));
+    } else if cursor.take_any(&["comment", "collate", "constraint", "column_format", "storage", "update"]) {
+        cursor.skip(1);
+        cursor.take_brackets();
+    } else if cursor.take_any(&OPTIONS_WITHOUT_EFFECT) {
+        cursor.take_brackets();
     } else {
         return None;
     }
@@ -142,20 +144,22 @@ const OPTIONS_WITHOUT_EFFECT: [&str; 13] = [
 ];
 
 /// Parses what follows DEFAULT.
-pub(crate) fn parse_default(parser: &mut Parser<'_>, sql: &str, column: &mut Column) -> Option<()> {
-    (column.default, column.default_is_expr) = (None, false);
-    if parser.take_word("null") {
+pub(crate) fn parse_default(cursor: &mut Cursor<'_>, sql: &str, column: &mut Column) -> Option<()> {
+    column.default = None;
+    column.default_is_expr = false;
+    if cursor.take("null") {
         return Some(());
     }
-    let start = parser.at;
-    if parser.take_brackets().is_none() {
+    let start = cursor.position();
+    if cursor.take_brackets().is_none() {
         // A literal such as `-1.5e-3` or `_utf8'a'` has several tokens, without blanks between them.
-        let rest = parser.rest();
-        let is_joined = |pair: &&[Token<'_>]| pair[0].end() == pair[1].start && !pair[1].is_symbol('(');
-        parser.at += 1 + rest.windows(2).take_while(is_joined).count();
-        parser.take_brackets();
+        let mut last = cursor.take_token()?;
+        while cursor.peek().is_some_and(|next| next.start == last.end() && !next.is_symbol('(')) {
+            last = cursor.take_token()?;
+        }
+        cursor.take_brackets();
     }
-    let words = parser.words.get(start..parser.at)?;
+    let words = cursor.since(start)?;
     let text = source_text(words, sql)?;
     let literal = literal(words, text, &column.ty);
     column.default_is_expr = literal.is_none() && column.time_default(text.as_bytes()).is_none();

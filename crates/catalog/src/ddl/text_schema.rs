@@ -7,8 +7,9 @@ use std::sync::Arc;
 
 use binlog_types::{CommitTs, TableId};
 
-use super::parser::Parser;
+use super::kind::Object;
 use super::text_table::TableEditor;
+use crate::cursor::Cursor;
 use crate::ddl::{Name, Statement, StatementEffect, Subject};
 use crate::sql::{Token, tokens};
 use crate::{Database, Ddl, SchemaChange, Table, TableKind, TableRef};
@@ -130,7 +131,8 @@ impl TextSchema {
                 }]
             }
             Some(StatementEffect::CreateViewOrSequence(name)) => {
-                let kind = if words[1].is_word("sequence") { TableKind::Sequence } else { TableKind::View };
+                let is_sequence = Cursor::new(&words).is_at("create sequence");
+                let kind = if is_sequence { TableKind::Sequence } else { TableKind::View };
                 vec![SchemaChange::CreateTable(self.create(name, Table { kind, ..Table::default() }))]
             }
             Some(StatementEffect::Drop(_)) => effects.iter().filter_map(|effect| self.drop(effect)).collect(),
@@ -147,7 +149,7 @@ impl TextSchema {
             ) => {
                 return Err("it brings back rows that are in no binlog".to_owned());
             }
-            _ => self.edit(statement, &mut Parser { words: &words, at: 0 })?.into_iter().collect(),
+            _ => self.edit(statement, &mut Cursor::new(&words))?.into_iter().collect(),
         })
     }
 
@@ -155,30 +157,32 @@ impl TextSchema {
     fn edit(
         &mut self,
         statement: &Statement<'_>,
-        parser: &mut Parser<'_>,
+        cursor: &mut Cursor<'_>,
     ) -> Result<Option<SchemaChange>, String> {
-        let (creates, alters) = (parser.take_word("create"), parser.take_word("alter"));
-        if !creates && !alters && !parser.take_word("drop") {
-            return Err(parser.unknown());
+        let creates = cursor.take("create");
+        let alters = cursor.take("alter");
+        if !creates && !alters && !cursor.take("drop") {
+            return Err(cursor.unknown());
         }
-        let unique = parser.take_word("unique");
-        let (Some(object @ ("table" | "index")), Subject::Tables(names)) =
-            (parser.take_object_kind(), &statement.subject)
+        let unique = cursor.take("unique");
+        let (Some(object @ (Object::Table | Object::Index)), Subject::Tables(names)) =
+            (Object::take_after_modifiers(cursor), &statement.subject)
         else {
             // A database, a sequence, a placement policy or a resource group.
             return Ok(None);
         };
-        parser.skip_if_exists();
-        let (Some(name), Some((written_database, written_name))) = (names.first(), parser.table()) else {
-            return Err(parser.unknown());
+        cursor.skip_if_exists();
+        let (Some(name), Some((written_database, written_name))) = (names.first(), cursor.take_table())
+        else {
+            return Err(cursor.unknown());
         };
-        if creates && object == "table" {
-            let table = if parser.take_word("like") {
-                let like = parser.table().ok_or_else(|| parser.unknown())?;
+        if creates && object == Object::Table {
+            let table = if cursor.take("like") {
+                let like = cursor.take_table().ok_or_else(|| cursor.unknown())?;
                 (*self.find(like, statement, written_database.is_some())?.declared).clone()
             } else {
                 let mut editor = self.editor(Table::default(), statement);
-                editor.create(parser)?;
+                editor.create(cursor)?;
                 editor.finish()?
             };
             return Ok(Some(SchemaChange::CreateTable(self.create(name, table))));
@@ -186,8 +190,8 @@ impl TextSchema {
         let Known { declared, table: before } = self.known(name)?.clone();
         let mut editor = self.editor((*declared).clone(), statement);
         match (creates, alters) {
-            (true, _) => editor.add_index(parser, Some(written_name), false, unique)?,
-            (_, true) => editor.alter(parser)?,
+            (true, _) => editor.add_index(cursor, Some(written_name), false, unique)?,
+            (_, true) => editor.alter(cursor)?,
             _ => editor.drop_index(&written_name)?,
         }
         let table = editor.finish()?;

@@ -7,6 +7,7 @@
 use std::collections::HashSet;
 
 use super::state::State;
+use crate::cursor::Cursor;
 use crate::ddl::{
     join_batch, rename_tables, split_batch, stored_query, strings_in, takes_database_from_session,
     with_exact_strings,
@@ -66,14 +67,12 @@ fn restore_backslashes(ddl: &mut Ddl) {
 /// Returns the DDL's text with these names qualified. `None`: the text is right in the DDL's own database.
 fn qualified_text(ddl: &Ddl, state: &State) -> Option<String> {
     let words: Vec<Token<'_>> = tokens(&ddl.query).collect();
-    let after = |keyword: &'static str| {
-        let positions = words.iter().enumerate().filter(move |(_, word)| word.is_word(keyword));
-        positions.map(|(at, _)| at + 1)
-    };
+    let mut cursor = Cursor::new(&words);
     // Each place of a table's name in the text, with the table that it stands for.
-    let names: Vec<(usize, TableRef)> = match ddl.changes.as_slice() {
+    let names: Vec<(Cursor<'_>, TableRef)> = match ddl.changes.as_slice() {
         [SchemaChange::ExchangePartition { partitioned, plain }] => {
-            after("table").zip([partitioned.clone(), plain.clone()]).collect()
+            let places = std::iter::from_fn(|| cursor.skip_past("table").then_some(cursor));
+            places.zip([partitioned.clone(), plain.clone()]).collect()
         }
         [SchemaChange::CreateTable(view) | SchemaChange::AlterTable { after: view, .. }]
             if view.table.kind == TableKind::View =>
@@ -82,19 +81,21 @@ fn qualified_text(ddl: &Ddl, state: &State) -> Option<String> {
         }
         // Only a statement that names the new table's database can come from a session in another one.
         [SchemaChange::CreateTable(table)] if words.iter().take(7).any(|word| word.is_symbol('.')) => {
-            let at = after("like").next().filter(|at| *at <= 10)?;
-            let mut patterns: Vec<TableRef> = state.tables_named(&name_of(words.get(at)?)?).collect();
+            // A later LIKE is an operator in an expression.
+            if !cursor.skip_past("like") || cursor.position() > 10 {
+                return None;
+            }
+            let mut patterns: Vec<TableRef> = state.tables_named(&name_of(cursor.peek()?)?).collect();
             patterns.retain(|pattern| has_same_shape(&pattern.table, &table.table));
             patterns.sort_by_key(|pattern| (pattern.schema != table.schema, pattern.table.id));
-            vec![(at, patterns.into_iter().next()?)]
+            vec![(cursor, patterns.into_iter().next()?)]
         }
         _ => return None,
     };
     let mut text = ddl.query.clone();
-    for (at, table) in names.into_iter().rev() {
-        let is_qualified = words.get(at + 1).is_some_and(|word| word.is_symbol('.'));
-        if !is_qualified && table.schema.to_lowercase() != ddl.schema.to_lowercase() {
-            text.insert_str(words.get(at)?.start, &format!("{}.", backtick(&table.schema)));
+    for (place, table) in names.into_iter().rev() {
+        if !place.is_at_qualifier() && table.schema.to_lowercase() != ddl.schema.to_lowercase() {
+            text.insert_str(place.peek()?.start, &format!("{}.", backtick(&table.schema)));
         }
     }
     (text != ddl.query).then_some(text)
@@ -123,7 +124,7 @@ fn view_text(ddl: &Ddl, words: &[Token<'_>], view: &TableRef) -> Option<String> 
     let query = stored_query(&view.table)?;
     let uses_session = takes_database_from_session(words, view);
     let uses_mode = words.iter().any(|word| word.kind == TokenKind::Text && word.text.starts_with('"'))
-        || words.windows(2).any(|pair| pair[0].is_symbol('|') && pair[1].is_symbol('|'));
+        || Cursor::new(words).has_ahead("| |");
     if !uses_session && !uses_mode {
         return None;
     }
