@@ -3,6 +3,7 @@
 //! **Invariant:** no text of a client reaches a database. A query is written anew from its tokens, and only from those
 //! that can neither write, nor lock, nor name a second table.
 
+use binlog_catalog::internals::{Cursor, string_value};
 use binlog_catalog::sql::{Token, TokenKind, backtick, tokens};
 
 use super::wire::Refusal;
@@ -59,10 +60,6 @@ const CALLS: [&str; 28] = [
 ];
 const MAX_TOKENS: usize = 20_000;
 
-/// The tokens of one statement that are not read yet.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Words<'a>(pub(super) &'a [Token<'a>]);
-
 /// Splits a text that has one statement.
 pub(super) fn split(sql: &str) -> Result<Vec<Token<'_>>, Refusal> {
     let mut words: Vec<Token<'_>> = tokens(sql).take(MAX_TOKENS + 1).collect();
@@ -77,117 +74,131 @@ pub(super) fn split(sql: &str) -> Result<Vec<Token<'_>>, Refusal> {
     }
 }
 
-/// The value of a text in either kind of quotes: <https://dev.mysql.com/doc/refman/8.4/en/string-literals.html>.
-fn unquote(quoted: &str) -> String {
-    let mut characters = quoted.chars();
-    let (quote, mut text) = (characters.next(), String::new());
-    while let Some(character) = characters.next() {
-        match (character, (character == '\\' || Some(character) == quote).then(|| characters.next())) {
-            ('\\', Some(Some(wildcard @ ('%' | '_')))) => text.extend(['\\', wildcard]),
-            ('\\', Some(Some(code))) => {
-                text.push("0bnrtZ".find(code).map_or(code, |at| b"\0\x08\n\r\t\x1a"[at].into()))
-            }
-            (_, Some(doubled)) => text.extend(doubled),
-            (plain, None) => text.push(plain),
-        }
-    }
-    text
-}
-
 fn is_any(word: &Token<'_>, keywords: &[&str]) -> bool {
     keywords.iter().any(|keyword| word.is_word(keyword))
 }
 
-impl Words<'_> {
-    /// Passes these words and symbols, if they come next. `|` separates alternatives.
-    pub(super) fn take(&mut self, phrases: &str) -> bool {
-        let follows = |phrase: &&str| {
-            phrase
-                .split(' ')
-                .enumerate()
-                .all(|(at, wanted)| self.0.get(at).is_some_and(|word| word.text.eq_ignore_ascii_case(wanted)))
+/// Takes a name, a number or a string, and returns it without its quotes.
+pub(super) fn take_value(cursor: &mut Cursor<'_>) -> Option<String> {
+    match cursor.peek()?.kind {
+        TokenKind::Text => cursor.take_token().map(string_value),
+        _ => cursor.take_name(),
+    }
+}
+
+/// Takes a table's name, in any kind of quotes. `database` is the session's.
+pub(super) fn take_table(cursor: &mut Cursor<'_>, database: &str) -> Option<Name> {
+    let first = take_value(cursor)?;
+    if !cursor.take(".") {
+        return Some(Name::new(database, &first));
+    }
+    Some(Name::new(&first, &take_value(cursor)?))
+}
+
+/// Takes a variable, or a function without arguments. Returns `name`, `@name` or `name()`, in lower case.
+pub(super) fn take_variable(cursor: &mut Cursor<'_>) -> Option<String> {
+    let mut ahead = *cursor;
+    let name = if ahead.take("@ @") {
+        ahead.take_any(&["global .", "session .", "local ."]);
+        take_value(&mut ahead)?
+    } else if ahead.take("@") {
+        format!("@{}", take_value(&mut ahead)?)
+    } else {
+        let function = take_value(&mut ahead)?;
+        if !ahead.take("( )") {
+            return None;
+        }
+        format!("{function}()")
+    };
+    *cursor = ahead;
+    Some(name.to_lowercase())
+}
+
+/// Writes expressions anew. `variable` gets the name and the text of each variable, and returns what stands for it.
+pub(super) fn rewrite_expressions(
+    mut cursor: Cursor<'_>,
+    quote: fn(&str) -> String,
+    mut variable: impl FnMut(&str, &str) -> Result<String, Refusal>,
+) -> Result<String, Refusal> {
+    let mut sql = String::new();
+    let mut last: Option<&Token<'_>> = None;
+    while let Some(word) = cursor.peek() {
+        let start = cursor.position();
+        if let Some(name) = take_variable(&mut cursor) {
+            let parts = cursor.since(start).unwrap_or_default();
+            let text: String = parts.iter().map(|part| part.text).collect();
+            sql.push_str(&format!(" {} ", variable(&name, &text)?));
+            continue;
+        }
+        cursor.skip(1);
+        let is_call = cursor.is_at("(");
+        // TiDB ends a word at other characters than we do, and after a number.
+        let is_plain = |text: &str| {
+            text.is_ascii()
+                && (!text.starts_with(|c: char| c.is_ascii_digit())
+                    || text.trim_start_matches("0x").bytes().all(|b| b.is_ascii_hexdigit()))
         };
-        let len = phrases.split('|').find(follows).map_or(0, |phrase| phrase.split(' ').count());
-        self.0 = &self.0[len..];
-        len > 0
+        let text = match word.kind {
+            TokenKind::Word
+                if is_plain(word.text) && !is_any(word, &FORBIDDEN) && (!is_call || is_any(word, &CALLS)) =>
+            {
+                word.text.to_owned()
+            }
+            TokenKind::QuotedName if !is_call => backtick(&word.name().unwrap_or_default()),
+            TokenKind::Text if !is_call => quote(&string_value(word)),
+            TokenKind::Symbol(symbol) if "(),.*+-/%<>=!".contains(symbol) => symbol.to_string(),
+            _ => return Err(Refusal::unsupported(&format!("{} in a query", word.text))),
+        };
+        // Neighbours stay together, as in `>=` and `1.5`, unless they would begin a comment, become one text, or
+        // hide a keyword behind an exponent.
+        let joins = last.is_some_and(|last| {
+            last.end() == word.start
+                && !matches!(last.kind, TokenKind::Text | TokenKind::Symbol('/'))
+                && !(last.is_symbol('-') && word.is_symbol('-'))
+                && (!last.is_symbol('.') || word.text.starts_with(|c: char| c.is_ascii_digit()))
+        });
+        sql.push_str(if joins { "" } else { " " });
+        sql.push_str(&text);
+        last = Some(word);
+    }
+    Ok(sql)
+}
+
+/// The tokens of one statement that are not read yet. Each method reads them with a [`Cursor`].
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Words<'a>(pub(super) &'a [Token<'a>]);
+
+impl<'a> Words<'a> {
+    fn read<T>(&mut self, read: impl FnOnce(&mut Cursor<'a>) -> T) -> T {
+        let mut cursor = Cursor::new(self.0);
+        let result = read(&mut cursor);
+        self.0 = cursor.rest();
+        result
     }
 
-    /// Takes a name, a number or a text, without its quotes.
+    /// Takes one of the phrases, which `|` separates.
+    pub(super) fn take(&mut self, phrases: &str) -> bool {
+        self.read(|cursor| phrases.split('|').any(|phrase| cursor.take(phrase)))
+    }
+
     pub(super) fn value(&mut self) -> Option<String> {
-        let (first, rest) = self.0.split_first()?;
-        let value = match first.kind {
-            TokenKind::Text => Some(unquote(first.text)),
-            _ => first.name(),
-        };
-        value.inspect(|_| self.0 = rest)
+        self.read(take_value)
     }
 
     pub(super) fn table(&mut self, database: &str) -> Option<Name> {
-        let first = self.value()?;
-        Some(if self.take(".") { Name::new(&first, &self.value()?) } else { Name::new(database, &first) })
+        self.read(|cursor| take_table(cursor, database))
     }
 
-    /// Takes a variable, or a function without arguments. Returns `name`, `@name` or `name()`, in lower case.
     pub(super) fn variable(&mut self) -> Option<String> {
-        let mut rest = *self;
-        let name = if rest.take("@ @ global .|@ @ session .|@ @ local .|@ @") {
-            rest.value()?
-        } else if rest.take("@") {
-            format!("@{}", rest.value()?)
-        } else {
-            rest.value().filter(|_| rest.take("( )"))? + "()"
-        };
-        *self = rest;
-        Some(name.to_lowercase())
+        self.read(take_variable)
     }
 
-    /// Writes expressions anew. `variable` gets the name and the text of each variable, and returns what stands for it.
     pub(super) fn rewrite(
-        mut self,
+        self,
         quote: fn(&str) -> String,
-        mut variable: impl FnMut(&str, &str) -> Result<String, Refusal>,
+        variable: impl FnMut(&str, &str) -> Result<String, Refusal>,
     ) -> Result<String, Refusal> {
-        let (mut sql, mut last) = (String::new(), None::<&Token<'_>>);
-        while let all @ [word, rest @ ..] = self.0 {
-            if let Some(name) = self.variable() {
-                let text: String = all[..all.len() - self.0.len()].iter().map(|word| word.text).collect();
-                sql.push_str(&format!(" {} ", variable(&name, &text)?));
-                continue;
-            }
-            self.0 = rest;
-            let is_call = rest.first().is_some_and(|next| next.is_symbol('('));
-            // TiDB ends a word at other characters than we do, and after a number.
-            let is_plain = |text: &str| {
-                text.is_ascii()
-                    && (!text.starts_with(|c: char| c.is_ascii_digit())
-                        || text.trim_start_matches("0x").bytes().all(|b| b.is_ascii_hexdigit()))
-            };
-            let text = match word.kind {
-                TokenKind::Word
-                    if is_plain(word.text)
-                        && !is_any(word, &FORBIDDEN)
-                        && (!is_call || is_any(word, &CALLS)) =>
-                {
-                    word.text.to_owned()
-                }
-                TokenKind::QuotedName if !is_call => backtick(&word.name().unwrap_or_default()),
-                TokenKind::Text if !is_call => quote(&unquote(word.text)),
-                TokenKind::Symbol(symbol) if "(),.*+-/%<>=!".contains(symbol) => symbol.to_string(),
-                _ => return Err(Refusal::unsupported(&format!("{} in a query", word.text))),
-            };
-            // Neighbours stay together, as in `>=` and `1.5`, unless they would begin a comment, become one text, or
-            // hide a keyword behind an exponent.
-            let joins = last.is_some_and(|last| {
-                last.end() == word.start
-                    && !matches!(last.kind, TokenKind::Text | TokenKind::Symbol('/'))
-                    && !(last.is_symbol('-') && word.is_symbol('-'))
-                    && (!last.is_symbol('.') || word.text.starts_with(|c: char| c.is_ascii_digit()))
-            });
-            sql.push_str(if joins { "" } else { " " });
-            sql.push_str(&text);
-            last = Some(word);
-        }
-        Ok(sql)
+        rewrite_expressions(Cursor::new(self.0), quote, variable)
     }
 }
 
@@ -201,17 +212,16 @@ pub(super) struct Select<'a> {
 
 impl<'a> Select<'a> {
     /// Parses what follows SELECT.
-    pub(super) fn parse(mut words: Words<'a>, database: &str) -> Result<Self, Refusal> {
-        words.take("sql_no_cache");
-        let (list, rest) =
-            words.0.split_at(words.0.iter().take_while(|word| !is_any(word, &["from", "limit"])).count());
-        let mut clauses = Words(rest);
-        let table =
-            (!clauses.take("from dual") && clauses.take("from")).then(|| clauses.table(database)).flatten();
-        if clauses.0.first().is_some_and(|word| !is_any(word, &["where", "group", "order", "limit"])) {
+    pub(super) fn parse(words: Words<'a>, database: &str) -> Result<Self, Refusal> {
+        let mut cursor = Cursor::new(words.0);
+        cursor.take("sql_no_cache");
+        let list = cursor.take_until(|word| is_any(word, &["from", "limit"]));
+        let has_table = !cursor.take("from dual") && cursor.take("from");
+        let table = if has_table { take_table(&mut cursor, database) } else { None };
+        if !cursor.is_at_end() && !cursor.is_at_any(&["where", "group", "order", "limit"]) {
             return Err(Refusal::unsupported("more than the name of one table after FROM"));
         }
-        Ok(Select { list: Words(list), table, clauses })
+        Ok(Select { list: Words(list), table, clauses: Words(cursor.rest()) })
     }
 
     /// The query for the source, in which the table has this quoted name.

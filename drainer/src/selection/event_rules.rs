@@ -2,7 +2,8 @@
 //! `[[syncer.table-migrate-rule]]` and `[syncer.binlog-filter-rule.NAME]`.
 
 use binlog_catalog::ddl::{join_batch, split_batch};
-use binlog_catalog::sql::{TokenKind, tokens};
+use binlog_catalog::internals::{Cursor, Object, Verb};
+use binlog_catalog::sql::{Token, TokenKind, tokens};
 use binlog_catalog::{ChangeKind, Ddl, Event, SchemaChange, TableRef};
 use binlog_sink::ChangeFilter;
 use regex::{Regex, RegexBuilder};
@@ -243,23 +244,28 @@ fn glob_to_regex(pattern: &str, case_sensitive: bool) -> Result<Regex, String> {
 
 /// Returns the kind of a statement by its first words, or an empty string if rules cannot refer to that kind.
 fn statement_kind(query: &str) -> &'static str {
-    let words = tokens(query).filter(|token| token.kind == TokenKind::Word).take(16);
-    let words: Vec<String> = words.map(|word| word.text.to_ascii_uppercase()).collect();
-    let skipped = ["OR", "REPLACE", "UNIQUE", "FULLTEXT", "SPATIAL", "TEMPORARY", "GLOBAL"];
-    let words: Vec<&str> = words.iter().map(String::as_str).filter(|word| !skipped.contains(word)).collect();
-    match words.as_slice() {
-        ["CREATE", "DATABASE" | "SCHEMA", ..] => "create database",
-        ["DROP", "DATABASE" | "SCHEMA", ..] => "drop database",
-        ["ALTER", "DATABASE" | "SCHEMA", ..] => "alter database",
-        ["CREATE", "TABLE", ..] => "create table",
-        ["DROP", "TABLE" | "TABLES", ..] => "drop table",
-        ["TRUNCATE", ..] => "truncate table",
-        ["RENAME", "TABLE", ..] => "rename table",
-        ["CREATE", "INDEX", ..] => "create index",
-        ["DROP", "INDEX", ..] => "drop index",
-        ["CREATE", rest @ ..] if rest.contains(&"VIEW") => "create view",
-        ["DROP", "VIEW", ..] => "drop view",
-        ["ALTER", "TABLE", ..] => "alter table",
+    // Rules skip fewer modifiers than `DdlKind` does. For example, ALTER IGNORE TABLE has no kind.
+    const MODIFIERS: [&str; 7] = ["or", "replace", "unique", "fulltext", "spatial", "temporary", "global"];
+    let mut words: Vec<Token<'_>> =
+        tokens(query).filter(|token| token.kind == TokenKind::Word).take(16).collect();
+    words.retain(|word| !MODIFIERS.iter().any(|modifier| word.is_word(modifier)));
+    let mut cursor = Cursor::new(&words);
+    let Some(verb) = Verb::take(&mut cursor) else { return "" };
+    let mentions_view = cursor.has_ahead("view");
+    match (verb, Object::take(&mut cursor)) {
+        (Verb::Create, Some(Object::Database)) => "create database",
+        (Verb::Create, Some(Object::Table)) => "create table",
+        (Verb::Create, Some(Object::Index)) => "create index",
+        (Verb::Create, _) if mentions_view => "create view",
+        (Verb::Alter, Some(Object::Database)) => "alter database",
+        (Verb::Alter, Some(Object::Table)) => "alter table",
+        (Verb::Drop, Some(Object::Database)) => "drop database",
+        (Verb::Drop, Some(Object::Table)) => "drop table",
+        (Verb::Drop, None) if cursor.is_at("tables") => "drop table",
+        (Verb::Drop, Some(Object::Index)) => "drop index",
+        (Verb::Drop, Some(Object::View)) => "drop view",
+        (Verb::Rename, Some(Object::Table)) => "rename table",
+        (Verb::Truncate, _) => "truncate table",
         _ => "",
     }
 }
