@@ -4,6 +4,7 @@ use std::io::Read as _;
 use std::sync::Arc;
 
 use binlog_bucket::Location;
+use binlog_catalog::internals::Verb;
 use binlog_catalog::sql::tokens;
 
 use crate::backup::byte_source;
@@ -45,7 +46,7 @@ fn first_create(text: &str) -> Option<&str> {
     let mut start = 0;
     for end in ends.chain([text.len()]) {
         let statement = text.get(start..end)?.trim();
-        if tokens(statement).next().is_some_and(|token| token.is_word("create")) {
+        if Verb::of(statement) == Some(Verb::Create) {
             return Some(statement);
         }
         start = end + 1;

@@ -2,6 +2,7 @@
 
 use std::io::{self, BufRead as _};
 
+use binlog_catalog::internals::Cursor;
 use binlog_catalog::sql::{Token, tokens};
 
 use crate::backup::byte_source::PlainBytes;
@@ -123,14 +124,14 @@ impl SqlRows {
     /// Reads the table and the columns from the start of an INSERT, and checks the table.
     fn read_insert(&mut self, head: &str) -> io::Result<()> {
         let words: Vec<Token<'_>> = tokens(head).collect();
-        let into = words.iter().position(|token| token.is_word("into"));
-        let is_insert = words.first().is_some_and(|t| t.is_word("insert") || t.is_word("replace"));
-        let Some(into) = into.filter(|_| is_insert) else {
+        let mut cursor = Cursor::new(&words);
+        if !cursor.take_any(&["insert", "replace"]) || !cursor.skip_past("into") {
             return Err(invalid(format!("expected INSERT INTO, found {:?}", shorten(head))));
-        };
-        let has_database = words.get(into + 2).is_some_and(|token| token.is_symbol('.'));
-        let name = words.get(if has_database { into + 3 } else { into + 1 });
-        let name = name.and_then(|token| Some((token.name()?, token.end())));
+        }
+        if cursor.is_at_qualifier() {
+            cursor.skip(2);
+        }
+        let name = cursor.peek().and_then(|token| Some((token.name()?, token.end())));
         let (Some((name, end)), Some(values)) = (name, words.last()) else {
             return Err(invalid(format!("cannot find the table in {:?}", shorten(head))));
         };
@@ -145,13 +146,16 @@ impl SqlRows {
     /// change rows, because reparo does not run them.
     fn read_other_statement(&mut self, statement: &str) -> io::Result<()> {
         let words: Vec<Token<'_>> = tokens(statement).collect();
-        let Some(first) = words.first() else { return Ok(()) };
+        let mut cursor = Cursor::new(&words);
+        if cursor.is_at_end() {
+            return Ok(());
+        }
         let harmless = ["set", "lock", "unlock", "begin", "start", "commit", "alter"];
-        if !harmless.iter().any(|word| first.is_word(word)) {
+        if !cursor.take_any(&harmless) {
             return Err(invalid(format!("a file with rows must not contain {:?}", shorten(statement))));
         }
-        let zone = words.windows(3).find(|window| matches!(window, [name, equals, _] if name.is_word("time_zone") && equals.is_symbol('=')));
-        if let Some([_, _, value]) = zone
+        if cursor.skip_past("time_zone =")
+            && let Some(value) = cursor.peek()
             && let Some(name) = value.text.strip_prefix('\'').and_then(|text| text.strip_suffix('\''))
         {
             self.time_zone = Some(name.to_owned());

@@ -3,21 +3,19 @@
 //! Usually, a column keeps its ID when it is renamed. TiDB gives it a new ID if the DDL also changes its type and so
 //! rewrites the rows. In that case, only the DDL text links the new column to the old one.
 
+use binlog_catalog::internals::Cursor;
 use binlog_catalog::sql::{Token, tokens};
 
 /// Returns the old and new names of the columns in CHANGE COLUMN clauses, without quotes.
 pub(super) fn changed_columns(query: &str) -> Vec<(String, String)> {
-    let tokens: Vec<Token<'_>> = tokens(query).collect();
-    let name = |index: usize| tokens.get(index).and_then(Token::name);
+    let words: Vec<Token<'_>> = tokens(query).collect();
+    let mut cursor = Cursor::new(&words);
     let mut old_and_new_names = Vec::new();
-    for (index, token) in tokens.iter().enumerate() {
-        if !token.is_word("change") {
-            continue;
+    while cursor.skip_past("change") {
+        while cursor.take_any(&["column", "if", "exists"]) {}
+        if let [old, new, ..] = cursor.rest() {
+            old_and_new_names.extend(old.name().zip(new.name()));
         }
-        let is_keyword =
-            |token: &&Token<'_>| ["column", "if", "exists"].iter().any(|word| token.is_word(word));
-        let old = index + 1 + tokens.iter().skip(index + 1).take_while(is_keyword).count();
-        old_and_new_names.extend(name(old).zip(name(old + 1)));
     }
     old_and_new_names
 }

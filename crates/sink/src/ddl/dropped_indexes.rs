@@ -6,13 +6,14 @@
 use std::borrow::Cow;
 
 use binlog_catalog::Table;
-use binlog_catalog::sql::{Token, TokenKind, tokens};
+use binlog_catalog::internals::{Cursor, Verb};
+use binlog_catalog::sql::{Token, tokens};
 
 /// Returns `text` without the clauses that drop an index missing from `before`, the table before the DDL. `None`: no
 /// clause is left.
 pub(super) fn without_missing_index_drops<'a>(text: &'a str, before: &Table) -> Option<Cow<'a, str>> {
     let tokens: Vec<Token<'_>> = tokens(text).collect();
-    if tokens.first().is_some_and(|token| token.is_word("drop")) {
+    if Verb::of(text) == Some(Verb::Drop) {
         return (!drops_missing_index(&tokens, before)).then_some(Cow::Borrowed(text));
     }
     let Some(clauses) = alter_table_clauses(&tokens) else { return Some(Cow::Borrowed(text)) };
@@ -33,45 +34,34 @@ pub(super) fn without_missing_index_drops<'a>(text: &'a str, before: &Table) -> 
 
 /// Splits an ALTER TABLE into its clauses, each with its trailing comma. `None`: not an ALTER TABLE.
 fn alter_table_clauses<'t>(tokens: &'t [Token<'t>]) -> Option<Vec<&'t [Token<'t>]>> {
-    let mut name = 0;
-    for (keyword, is_required) in [("alter", true), ("ignore", false), ("table", true)] {
-        match tokens.get(name) {
-            Some(token) if token.is_word(keyword) => name += 1,
-            _ if is_required => return None,
-            _ => {}
-        }
+    let mut cursor = Cursor::new(tokens);
+    if !cursor.take_any(&["alter table", "alter ignore table"]) {
+        return None;
     }
-    // `schema`.`table`
-    if tokens.get(name + 1).is_some_and(|token| token.is_symbol('.')) {
-        name += 2;
+    // Skip `table` or `schema.table`. With ANSI_QUOTES, these tokens may look like strings.
+    let name_tokens = if cursor.is_at_qualifier() { 3 } else { 1 };
+    cursor.skip(name_tokens);
+    let mut clauses = Vec::new();
+    while !cursor.is_at_end() {
+        let start = cursor.position();
+        cursor.take_list_item();
+        cursor.take(",");
+        clauses.push(cursor.since(start)?);
     }
-    let mut depth = 0usize;
-    let ends_clause = |token: &Token<'_>| {
-        match token.kind {
-            TokenKind::Symbol('(') => depth += 1,
-            TokenKind::Symbol(')') => depth = depth.saturating_sub(1),
-            _ => {}
-        }
-        depth == 0 && token.is_symbol(',')
-    };
-    Some(tokens.get(name + 1..)?.split_inclusive(ends_clause).collect())
+    Some(clauses)
 }
 
 /// Whether the tokens drop an index (`DROP INDEX x`, `DROP KEY x`, `DROP PRIMARY KEY`) that the table does not have.
 fn drops_missing_index(tokens: &[Token<'_>], table: &Table) -> bool {
-    let is_keyword =
-        |index: usize, keyword: &str| tokens.get(index).is_some_and(|token| token.is_word(keyword));
-    if !is_keyword(0, "drop") {
+    let mut cursor = Cursor::new(tokens);
+    if cursor.take("drop primary key") {
+        return table.primary_key().is_none();
+    }
+    if !cursor.take_any(&["drop index", "drop key"]) {
         return false;
     }
-    if is_keyword(1, "primary") {
-        return is_keyword(2, "key") && table.primary_key().is_none();
-    }
-    if !is_keyword(1, "index") && !is_keyword(1, "key") {
-        return false;
-    }
-    let name = if is_keyword(2, "if") && is_keyword(3, "exists") { 4 } else { 2 };
-    let name = tokens.get(name).and_then(Token::name);
+    cursor.take("if exists");
+    let name = cursor.take_name();
     name.is_some_and(|name| !table.indexes.iter().any(|index| index.name.eq_ignore_ascii_case(&name)))
 }
 

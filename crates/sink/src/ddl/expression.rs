@@ -3,6 +3,7 @@
 //! A string comparison normally takes its collation from a text column. If the expression uses no such column, TiDB
 //! compares bytewise, while other servers use the default collation of the character set.
 
+use binlog_catalog::internals::Cursor;
 use binlog_catalog::sql::{Token, TokenKind, tokens};
 use binlog_catalog::{Column, Table, tp};
 
@@ -18,14 +19,17 @@ pub(super) fn has_collated_column(table: &Table, column: &Column) -> bool {
 /// Returns the expression with a collation after each literal in a comparison.
 pub(super) fn with_explicit_collation(text: &str) -> String {
     let tokens: Vec<Token<'_>> = tokens(text).collect();
-    let (mut out, mut copied) = (String::with_capacity(text.len()), 0);
-    for (index, token) in tokens.iter().enumerate().filter(|(_, t)| t.kind == TokenKind::Text) {
-        // The literal may be `_utf8mb4'x'`.
-        let has_charset_prefix = index > 0
-            && tokens.get(index - 1).is_some_and(|t| t.kind == TokenKind::Word && t.end() == token.start);
-        let before = tokens.get(..index - usize::from(has_charset_prefix)).unwrap_or_default();
-        let after = tokens.get(index + 1..).unwrap_or_default();
-        if is_in_comparison(before, after) {
+    let mut out = String::with_capacity(text.len());
+    let mut copied = 0;
+    let mut cursor = Cursor::new(&tokens);
+    while let Some(token) = cursor.peek() {
+        let before = match cursor.before() {
+            // The prefix in `_utf8mb4'x'` belongs to the literal.
+            [before @ .., prefix] if prefix.kind == TokenKind::Word && prefix.end() == token.start => before,
+            before => before,
+        };
+        cursor.skip(1);
+        if token.kind == TokenKind::Text && is_in_comparison(before, cursor.rest()) {
             out.push_str(text.get(copied..token.end()).unwrap_or_default());
             out.push_str(" COLLATE utf8mb4_bin");
             copied = token.end();
@@ -38,7 +42,8 @@ pub(super) fn with_explicit_collation(text: &str) -> String {
 /// escapes, and then refuses its own definition, or computes other values. The session has the same character set.
 pub(super) fn without_prefix_of_escaped_literals(text: &str) -> String {
     let tokens: Vec<Token<'_>> = tokens(text).collect();
-    let (mut out, mut copied) = (String::with_capacity(text.len()), 0);
+    let mut out = String::with_capacity(text.len());
+    let mut copied = 0;
     for pair in tokens.windows(2) {
         let [prefix, literal] = pair else { continue };
         let inside = text.get(literal.start + 1..literal.end().saturating_sub(1)).unwrap_or_default();

@@ -9,6 +9,7 @@
 
 pub(super) mod definition;
 
+use binlog_catalog::internals::Cursor;
 use binlog_catalog::sql::{Token, tokens};
 use binlog_catalog::{Column, Table, TableRef, tp};
 use binlog_database::names::{backtick, double_quote, mysql_table, sqlite_table_name};
@@ -243,18 +244,24 @@ pub(super) fn delete_dropped_rows(before: &TableRef, after: &TableRef, sqlite: b
 /// Writes the condition for the rows of the partition that `query` exchanges. `None`: SQL cannot select them.
 pub(super) fn exchanged_condition(partitioned: &TableRef, query: &str, sqlite: bool) -> Option<String> {
     let partitions = PartitionInfo::of(&partitioned.table)?;
-    let tokens: Vec<Token<'_>> = tokens(query).collect();
-    let partition_name = tokens.windows(3).find_map(|w| match w {
-        [exchange, partition, name] if exchange.is_word("exchange") && partition.is_word("partition") => {
-            name.name()
-        }
-        _ => None,
-    })?;
+    let partition_name = exchanged_partition(query)?;
     let index = partitions
         .definitions()
         .iter()
         .position(|d| d.name.original.eq_ignore_ascii_case(&partition_name))?;
     partitions.partition_condition(&partitioned.table, index, sqlite)
+}
+
+/// The name after EXCHANGE PARTITION.
+fn exchanged_partition(query: &str) -> Option<String> {
+    let words: Vec<Token<'_>> = tokens(query).collect();
+    let mut cursor = Cursor::new(&words);
+    while cursor.skip_past("exchange partition") {
+        if let Some(name) = cursor.take_name() {
+            return Some(name);
+        }
+    }
+    None
 }
 
 /// Whether an EXCHANGE PARTITION says WITHOUT VALIDATION.

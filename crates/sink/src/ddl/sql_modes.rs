@@ -4,6 +4,7 @@
 //! [`binlog_catalog::ddl::with_exact_strings`].
 
 use binlog_catalog::ddl::strings_in;
+use binlog_catalog::internals::Cursor;
 use binlog_catalog::sql::{Token, tokens};
 use binlog_catalog::{Column, Ddl, SchemaChange, tp};
 
@@ -16,7 +17,7 @@ pub(super) fn of(ddl: &Ddl) -> Vec<&'static str> {
 
     let concats =
         columns.iter().flat_map(|c| tokens(&c.generated_expr)).filter(|t| t.is_word("concat")).count();
-    let has_pipes = words.windows(2).any(|pair| pair.iter().all(|token| token.is_symbol('|')));
+    let has_pipes = Cursor::new(&words).has_ahead("| |");
     let floats = columns.iter().filter(|column| column.ty.tp == tp::FLOAT).count();
     [
         ("ANSI_QUOTES", quotes_names(ddl, &words, &texts)),

@@ -9,6 +9,7 @@
 //! - It recovers a table by its name, and not by a job ID, because the destination has other job IDs.
 //! - It makes [zoned columns](super::zoned_columns) plain ones.
 
+use binlog_catalog::internals::Cursor;
 use binlog_catalog::sql::{Token, TokenKind, tokens};
 use binlog_catalog::{Column, Ddl, SchemaChange, TableKind, TableRef, tp};
 use binlog_database::names::mysql_table;
@@ -111,24 +112,22 @@ fn adapted_text(ddl: &Ddl) -> Option<String> {
 fn with_ttl_off(text: &str) -> String {
     let tokens: Vec<Token<'_>> = tokens(text).collect();
     let mut edits: Vec<(usize, usize, &str)> = Vec::new();
-    let is_equals_sign = |index: usize| tokens.get(index).is_some_and(|t| t.is_symbol('='));
-    for (index, token) in tokens.iter().enumerate() {
-        if !token.is_word("ttl_enable") {
-            continue;
-        }
-        let value_index = if is_equals_sign(index + 1) { index + 2 } else { index + 1 };
-        if let Some(value) = tokens.get(value_index).filter(|t| t.kind == TokenKind::Text) {
+    let mut cursor = Cursor::new(&tokens);
+    while cursor.skip_past("ttl_enable") {
+        cursor.take("=");
+        if let Some(value) = cursor.peek().filter(|token| token.kind == TokenKind::Text) {
             edits.push((value.start, value.end(), "'OFF'"));
         }
     }
-    if edits.is_empty() {
-        let ttl = tokens
-            .iter()
-            .enumerate()
-            .find(|(index, token)| token.is_word("ttl") && is_equals_sign(index + 1));
-        edits.extend(ttl.map(|(_, token)| (token.start, token.start, "TTL_ENABLE = 'OFF' ")));
+    let mut cursor = Cursor::new(&tokens);
+    if edits.is_empty()
+        && cursor.skip_past("ttl =")
+        && let [.., ttl, _equals] = cursor.before()
+    {
+        edits.push((ttl.start, ttl.start, "TTL_ENABLE = 'OFF' "));
     }
-    let (mut out, mut copied) = (String::with_capacity(text.len()), 0);
+    let mut out = String::with_capacity(text.len());
+    let mut copied = 0;
     for (start, end, replacement) in edits {
         out.push_str(text.get(copied..start).unwrap_or_default());
         out.push_str(replacement);

@@ -2,6 +2,7 @@
 //!
 //! A destination would compute them in UTC. The binlogs have their values, so the sink makes them plain columns.
 
+use binlog_catalog::internals::Cursor;
 use binlog_catalog::sql::{Token, tokens};
 use binlog_catalog::{Column, Table, tp};
 
@@ -31,17 +32,23 @@ pub(super) fn plain_warning(label: &str, column: &Column) -> String {
 /// Removes `[GENERATED ALWAYS] AS (…) STORED` from the zoned columns of `table` in the text of a CREATE TABLE.
 pub(super) fn as_plain_columns(text: &str, table: &Table) -> String {
     let words: Vec<Token<'_>> = tokens(text).collect();
-    let (mut out, mut copied) = (String::new(), 0);
-    let (mut depth, mut is_zoned_column, mut clause_start) = (0, false, None);
-    for pair in words.windows(2) {
-        let (word, next) = (&pair[0], &pair[1]);
+    let mut out = String::new();
+    let mut copied = 0;
+    let mut depth = 0;
+    let mut is_zoned_column = false;
+    let mut clause_start = None;
+    let mut cursor = Cursor::new(&words);
+    while let Some(word) = cursor.take_token()
+        && let Some(next) = cursor.peek()
+    {
         depth += i32::from(word.is_symbol('(')) - i32::from(word.is_symbol(')'));
         if depth != 1 {
             continue;
         }
         if word.is_symbol('(') || word.is_symbol(',') {
             let name = next.name().unwrap_or_else(|| next.text.trim_matches('"').to_owned());
-            (is_zoned_column, clause_start) = (table.column(&name).is_some_and(|c| is_zoned(table, c)), None);
+            is_zoned_column = table.column(&name).is_some_and(|c| is_zoned(table, c));
+            clause_start = None;
         } else if is_zoned_column && (word.is_word("generated") || word.is_word("as")) {
             clause_start.get_or_insert(word.start);
         } else if word.is_word("stored")

@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 
 use binlog_catalog::ddl::{Statement, Subject};
+use binlog_catalog::internals::Verb;
 use binlog_catalog::sql::tokens;
 use binlog_database::Session;
 
@@ -59,7 +60,7 @@ impl Collations {
         }
         let text = statement.with_collations(|charset, in_statement| self.choose(charset, in_statement));
         let creates_database = matches!(statement.subject, Subject::Database { drop: false, .. })
-            && tokens(&text).next().is_some_and(|token| token.is_word("create"));
+            && Verb::of(&text) == Some(Verb::Create);
         let names_collation = || {
             let mut tokens = tokens(&text);
             tokens.any(|token| ["charset", "character", "collate"].iter().any(|word| token.is_word(word)))

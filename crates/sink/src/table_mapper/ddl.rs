@@ -2,6 +2,7 @@
 
 use binlog_catalog::Ddl;
 use binlog_catalog::ddl::{Statement, Subject};
+use binlog_catalog::internals::Cursor;
 use binlog_catalog::sql::{Token, backtick, tokens};
 use binlog_database::{StatementOutcome, shorten_sql};
 use binlog_types::{Doubt, DoubtCause};
@@ -225,9 +226,15 @@ pub(super) fn touches_no_rows(text: &str) -> bool {
     // A comma means several changes in one statement. These are not checked one by one.
     let has_one_change = !tokens.iter().any(|token| token.is_symbol(','));
     // Drop database qualifiers, so that each name is one word.
-    let is_dot = |index: usize| tokens.get(index).is_some_and(|token| token.is_symbol('.'));
-    let words = tokens.iter().enumerate().filter(|(index, _)| !is_dot(*index) && !is_dot(index + 1));
-    let words: Vec<String> = words.map(|(_, token)| token.text.to_ascii_uppercase()).take(20).collect();
+    let mut words: Vec<String> = Vec::new();
+    let mut cursor = Cursor::new(&tokens);
+    while words.len() < 20
+        && let Some(token) = cursor.take_token()
+    {
+        if !token.is_symbol('.') && !cursor.is_at(".") {
+            words.push(token.text.to_ascii_uppercase());
+        }
+    }
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     match words.as_slice() {
         ["CREATE" | "ALTER" | "DROP", "PLACEMENT" | "SEQUENCE", ..]

@@ -1,6 +1,7 @@
 //! Spells the names in a DDL as the destination does. TiDB ignores their case, but MySQL and MariaDB on Linux do not.
 
 use binlog_catalog::ddl::{Statement, Subject, rename_databases};
+use binlog_catalog::internals::Verb;
 use binlog_catalog::sql::tokens;
 use binlog_database::names::backtick;
 use binlog_database::{Session, literal};
@@ -15,7 +16,7 @@ pub(super) async fn respell(session: &mut Session, query: &str) -> Result<String
     let databases = names(session, "SELECT schema_name FROM information_schema.schemata").await?;
     let mut text = rename_databases(query, |name| other_spelling(&databases, name));
     let statement = Statement::parse(&text);
-    let is_creation = tokens(statement.text).next().is_some_and(|word| word.is_word("create"));
+    let is_creation = Verb::of(statement.text) == Some(Verb::Create);
     let Subject::Tables(tables) = statement.subject else { return Ok(text) };
     let mut start = text.find(statement.text).unwrap_or(0);
     let mut seen = Vec::new();

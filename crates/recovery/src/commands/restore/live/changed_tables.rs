@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::ddl::{Statement, Subject};
-use binlog_catalog::sql::tokens;
+use binlog_catalog::internals::{DdlKind, Object, Verb};
 use binlog_catalog::{Ddl, Event, SchemaChange, TableFilter, TableRef};
 use binlog_types::{CommitTs, TableId};
 
@@ -124,9 +124,10 @@ impl ChangedTables {
     /// Adds a DDL of the original's relay log, which has only its text.
     fn add_text(&mut self, ddl: &Ddl) {
         let statement = Statement::parse(&ddl.query);
-        let creates = tokens(statement.text).next().is_some_and(|word| word.is_word("create"));
-        let words: Vec<_> = tokens(statement.text).take(2).collect();
-        let drops = matches!(&words[..], [verb, object] if verb.is_word("drop") && !object.is_word("index"));
+        let verb = Verb::of(statement.text);
+        let creates = verb == Some(Verb::Create);
+        let drops_index = DdlKind::of(statement.text) == Some(DdlKind::plain(Verb::Drop, Object::Index));
+        let drops = verb == Some(Verb::Drop) && !drops_index;
         match statement.subject {
             Subject::Database { name, drop: true } => _ = self.emptied_databases.insert(name.to_lowercase()),
             Subject::Database { name, .. } if creates => {
