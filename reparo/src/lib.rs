@@ -34,17 +34,17 @@ pub use binlog_recovery::{
     DestinationSettings, DiffReport, DiffSettings, DrillReport, DrillSettings, Error, FollowedKey, Format,
     LookSettings, LookSummary, Loss, MemoryLimits, Plan, ProveReport, ProveSettings, RestoreSettings,
     RowCounts, Summary, TableChanges, TableComparison, TableCopyReport, TableCopySettings, TableDigest,
-    TransactionId, TransactionSummary, UndoBuilder, UndoError, UndoOptions, UndoPlan, UndoReport, UndoScope,
-    UndoSettings, Window, actions, advice_for_losses, deletes_rows, end_of_interval, source_arguments,
-    start_of_interval, with_progress, write_undo_script,
+    TransactionId, TransactionSummary, UndoError, UndoOptions, UndoPlan, UndoReport, UndoScope, UndoSettings,
+    Window, actions, advice_for_losses, deletes_rows, end_of_interval, source_arguments, start_of_interval,
+    with_progress, write_undo_script,
 };
 pub use binlog_types::utc;
 pub use command::{Command, shown_commands};
 #[doc(hidden)]
 pub use flags::Flags;
 pub use library::{
-    activity, backup, copy_tables, diff, drill, find_changes, look, plan, plan_undo, plan_undo_with,
-    plan_with_backup, prove, restore, restore_with_backup, undo, undo_with,
+    UndoBuilder, activity, backup, copy_tables, diff, drill, find_changes, look, plan, plan_undo,
+    plan_undo_with, plan_with_backup, prove, restore, restore_with_backup, undo, undo_with,
 };
 pub use process::main;
 pub use programs::PROGRAM;

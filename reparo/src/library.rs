@@ -1,22 +1,38 @@
 //! The commands as functions, with the signatures that are released. Each stops at a safe place when `shutdown` ends, and
 //! then returns an error that says so.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use binlog_catalog::Event;
 use binlog_recovery::{
     ActionLog, Activity, ActivitySettings, BackupReport, BackupSettings, Context, DiffReport, DiffSettings,
-    DrillReport, DrillSettings, Error, LookSettings, LookSummary, Plan, ProveReport, ProveSettings,
-    RestoreSettings, Summary, TableCopyReport, TableCopySettings, UndoOptions, UndoPlan, UndoReport,
-    UndoSettings,
+    DrillReport, DrillSettings, Error, LookSettings, LookSummary, Masks, MemoryLimits, Plan, ProveReport,
+    ProveSettings, RestoreSettings, Summary, TableCopyReport, TableCopySettings, UndoOptions, UndoPlan,
+    UndoReport, UndoScope, UndoSettings,
 };
-use binlog_types::ClockHandle;
+use binlog_types::{ClockHandle, CommitTs, hide_values};
 
 /// Set by [`LogSettings::install`](crate::LogSettings::install), because the released formats cannot gain one.
 pub(crate) static IS_CSV_FOR_SPREADSHEETS: AtomicBool = AtomicBool::new(false);
 
+/// The masks that the released functions pass on, because their signatures have no place for them.
+static INSTALLED_MASKS: OnceLock<Masks> = OnceLock::new();
+
+/// Only the first call sets the masks.
+pub(crate) fn install_masks(masks: Masks) {
+    if !masks.is_empty() {
+        hide_values();
+    }
+    let _ = INSTALLED_MASKS.set(masks);
+}
+
+fn installed_masks() -> Masks {
+    INSTALLED_MASKS.get().cloned().unwrap_or_default()
+}
+
 pub(crate) fn context() -> Context {
-    let mut context = Context::default();
+    let mut context = Context::with_masks(installed_masks());
     context.is_csv_for_spreadsheets = IS_CSV_FOR_SPREADSHEETS.load(Ordering::Relaxed);
     context
 }
@@ -92,6 +108,34 @@ pub async fn plan_undo_with(
     let mut context = context();
     context.undo = options;
     context.run_until(shutdown, binlog_recovery::plan_undo(settings, &context)).await
+}
+
+/// Builds an [`UndoPlan`] from the events of the range and all later events.
+#[derive(Debug)]
+pub struct UndoBuilder(binlog_recovery::UndoBuilder);
+
+impl UndoBuilder {
+    /// Starts without any events.
+    pub fn new(scope: UndoScope, limits: MemoryLimits) -> Self {
+        UndoBuilder(binlog_recovery::UndoBuilder::new(scope, limits))
+    }
+
+    /// Adds an event. Call this in the order of the stream.
+    ///
+    /// # Errors
+    /// If temporary files cannot be written, or the condition names a column that a table lacks.
+    pub fn add_event(&mut self, event: &Event) -> Result<(), Error> {
+        self.0.add_event(event)
+    }
+
+    /// Plans the undo. All events up to `through` must have been added. The plan names rows with
+    /// the masks of [`LogSettings::install`](crate::LogSettings::install).
+    ///
+    /// # Errors
+    /// If temporary files cannot be read.
+    pub fn finish(self, through: CommitTs) -> Result<UndoPlan, Error> {
+        self.0.finish(through, &installed_masks())
+    }
 }
 
 /// Copies tables of a running database, as they were at a moment.

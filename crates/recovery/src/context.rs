@@ -3,6 +3,7 @@
 use binlog_formats::backup::DumpForm;
 use tokio_util::sync::CancellationToken;
 
+use crate::output::masks::Masks;
 use crate::selection::undo_options::UndoOptions;
 
 /// The surroundings of one task.
@@ -14,12 +15,19 @@ pub struct Context {
     pub is_csv_for_spreadsheets: bool,
     /// How an undo works.
     pub undo: UndoOptions,
+    /// The columns whose values the task must not show.
+    pub masks: Masks,
     stop: CancellationToken,
     /// Cancelled when the task first looks at `stop`.
     is_watching: CancellationToken,
 }
 
 impl Context {
+    /// The default context, but with `masks`.
+    pub fn with_masks(masks: Masks) -> Self {
+        Context { masks, ..Context::default() }
+    }
+
     /// Runs `task`, which uses this context. When `shutdown` ends, the task stops at the next safe place.
     ///
     /// This polls `shutdown` only once the task can react. Before that, it has changed nothing, so a signal may end the

@@ -8,7 +8,7 @@ use binlog_types::set_output_zone;
 use serde::Deserialize;
 
 use super::values::time_zone;
-use crate::library::IS_CSV_FOR_SPREADSHEETS;
+use crate::library::{IS_CSV_FOR_SPREADSHEETS, install_masks};
 
 /// Settings for logging and for the output of reports.
 #[derive(Debug, Default, Deserialize)]
@@ -46,7 +46,7 @@ impl LogSettings {
     /// [`Error::Config`] if the zone or a mask is invalid.
     pub fn install(&self) -> Result<(), Error> {
         set_output_zone(time_zone(&self.time_zone)?);
-        self.masks()?.install();
+        install_masks(self.masks()?);
         IS_CSV_FOR_SPREADSHEETS.store(self.format.trim() == "csv-excel", Ordering::Relaxed);
         Ok(())
     }

@@ -1,5 +1,7 @@
 //! Calls the library as a program would.
 
+mod masks;
+
 use std::time::Duration;
 
 use binlog_reparo::{Command, Task, backup};

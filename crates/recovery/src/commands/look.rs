@@ -11,7 +11,7 @@ use binlog_types::{ByteSize, CommitTs, Range, RecordId, SourceGap, TableId, loca
 use crate::context::Context;
 use crate::error::Error;
 use crate::output::change_output::{self, ChangeFormat, Rows};
-use crate::output::masks::EventMask;
+use crate::output::masks::{EventMask, Masks};
 use crate::output::row_text::{change_text, values_text};
 use crate::reading::read_events::read_batches;
 use crate::reading::summary::Summary;
@@ -205,7 +205,7 @@ pub async fn look(settings: &LookSettings, context: &Context) -> Result<LookSumm
                     writer.write_line(&format!("{time}  commit_ts {commit_ts}  DDL  {}", ddl.query))?;
                 }
                 Event::Transaction(txn) if format == ChangeFormat::Description => {
-                    writer.write_line(&describe_changes(&txn))?;
+                    writer.write_line(&describe_changes(&txn, &context.masks))?;
                 }
                 event => writer.write(event)?,
             }
@@ -236,7 +236,8 @@ pub async fn find_changes(
     let range = CheckedRange::open_with_gaps(&settings.range).await?;
     let mut summary = Summary::new(&range);
     if !range.range.is_empty() {
-        let (mut search, mut mask) = (Search::new(settings), EventMask::installed());
+        let mut search = Search::new(settings);
+        let mut mask = EventMask::new(context.masks.clone());
         search.run(&range, context, |events| Ok(events.iter().all(|event| each(&mask.apply(event))))).await?;
         summary.notes.extend(search.warning()?);
         summary.gaps.extend(search.gaps);
@@ -374,10 +375,11 @@ fn without_changes(txn: &Transaction) -> Transaction {
 }
 
 /// Writes two lines for each change: the row, and its values.
-fn describe_changes(txn: &Transaction) -> String {
+fn describe_changes(txn: &Transaction, masks: &Masks) -> String {
     let (time, commit_ts, start_ts) = (local_time(txn.commit_ts.ts()), txn.commit_ts, txn.start_ts);
     let describe = |change: &RowChange| {
-        let (row, values) = (change_text(change), values_text(change));
+        let row = change_text(change, masks);
+        let values = values_text(change, masks);
         format!("{time}  commit_ts {commit_ts}  start_ts {start_ts}  {row}\n    {values}")
     };
     txn.changes.iter().map(describe).collect::<Vec<_>>().join("\n")
@@ -425,7 +427,7 @@ mod tests {
             chunk: Chunk::WHOLE,
             changes: vec![update(row(9, 1), row(9, 2))],
         };
-        let text = describe_changes(&txn);
+        let text = describe_changes(&txn, &Masks::default());
         assert!(text.ends_with("UPDATE  d.t (id = 9)\n    v: '1' => '2'"), "{text}");
     }
 }

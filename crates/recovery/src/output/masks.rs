@@ -1,23 +1,26 @@
-//! `-mask`: hides the values of selected columns in output, errors and logs.
+//! `-mask`: hides the values of selected columns wherever a task shows rows.
 //!
-//! The masks are process-wide, because many parts of the code format rows.
+//! A task finds its masks in its context. Masks cannot hide a value in a statement or in a server's
+//! message, because its column is unknown. So a program with masks must also call
+//! [`binlog_types::hide_values`].
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use binlog_catalog::{ChangeKind, ColumnType, Event, NamePattern, RowChange, TableRef, Value};
-use binlog_types::{HIDDEN_VALUE, hide_values};
+use binlog_types::HIDDEN_VALUE;
 use bytes::Bytes;
 
 use crate::error::Error;
 
-static MASKS: OnceLock<Masks> = OnceLock::new();
-static WARNED_COLUMNS: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-
 /// The columns to hide.
 #[derive(Clone, Debug, Default)]
-pub struct Masks(Vec<Mask>);
+pub struct Masks {
+    masks: Arc<[Mask]>,
+    /// The unknown columns that the log has named. Clones share them, so that each is named once.
+    warned_columns: Arc<Mutex<BTreeSet<String>>>,
+}
 
 #[derive(Clone, Debug)]
 struct Mask {
@@ -55,17 +58,17 @@ impl Masks {
             }
             masks.push(mask);
         }
-        Ok(Masks(masks))
+        Ok(Masks { masks: masks.into(), warned_columns: Arc::default() })
     }
 
     /// Whether no column is hidden.
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.masks.is_empty()
     }
 
     /// Whether a column is masked. If `database` is `None`, only the table and column names must match.
-    fn hides(&self, database: Option<&str>, table: &str, column: &str) -> bool {
-        self.0.iter().any(|mask| {
+    pub(crate) fn hides(&self, database: Option<&str>, table: &str, column: &str) -> bool {
+        self.masks.iter().any(|mask| {
             database.is_none_or(|name| mask.database.matches(name))
                 && mask.table.matches(table)
                 && mask.column.matches(column)
@@ -75,7 +78,7 @@ impl Masks {
     /// Returns the columns that masks name literally for `table`, but that `table` lacks.
     fn unknown_columns<'a>(&'a self, table: &'a TableRef) -> impl Iterator<Item = &'a str> {
         let masks = self
-            .0
+            .masks
             .iter()
             .filter(|mask| mask.database.matches(&table.schema) && mask.table.matches(&table.table.name));
         masks.filter_map(|mask| {
@@ -84,41 +87,30 @@ impl Masks {
         })
     }
 
-    /// Activates these masks for the whole process. Call this once, before reading any rows.
-    pub fn install(self) {
-        if !self.is_empty() {
-            hide_values();
+    /// Warns if a mask names a column that a table in `event` lacks. The name is probably a typo.
+    pub(crate) fn warn_unknown_columns(&self, event: &Event) {
+        let Event::Transaction(transaction) = event else { return };
+        if self.is_empty() {
+            return;
         }
-        let _ = MASKS.set(self);
+        let mut last_table: Option<&TableRef> = None;
+        for table in transaction.changes.iter().map(|change| &change.table) {
+            if last_table.is_some_and(|last| Arc::ptr_eq(&last.table, &table.table)) {
+                continue;
+            }
+            last_table = Some(table);
+            for column in self.unknown_columns(table) {
+                let name = format!("{}.{}.{column}", table.schema, table.table.name);
+                if self.warned_columns.lock().unwrap_or_else(PoisonError::into_inner).insert(name.clone()) {
+                    tracing::warn!("-mask {name} hides nothing: the table has no such column");
+                }
+            }
+        }
     }
 }
 
 fn invalid(text: &str) -> Error {
     Error::Config(format!("-mask: {text:?} is not DB.TABLE.COLUMN, such as shop.users.email or '*.*.email'"))
-}
-
-/// Whether the installed masks hide a column. If `database` is `None`, only the table and column names must match.
-pub(crate) fn hides(database: Option<&str>, table: &str, column: &str) -> bool {
-    MASKS.get().is_some_and(|masks| masks.hides(database, table, column))
-}
-
-/// Warns if a mask names a column that a table in `event` lacks. The name is probably a typo.
-pub(crate) fn warn_unknown_columns(event: &Event) {
-    let Event::Transaction(transaction) = event else { return };
-    let Some(masks) = MASKS.get().filter(|masks| !masks.is_empty()) else { return };
-    let mut last_table: Option<&TableRef> = None;
-    for table in transaction.changes.iter().map(|change| &change.table) {
-        if last_table.is_some_and(|last| Arc::ptr_eq(&last.table, &table.table)) {
-            continue;
-        }
-        last_table = Some(table);
-        for column in masks.unknown_columns(table) {
-            let name = format!("{}.{}.{column}", table.schema, table.table.name);
-            if WARNED_COLUMNS.lock().unwrap_or_else(PoisonError::into_inner).insert(name.clone()) {
-                tracing::warn!("-mask {name} hides nothing: the table has no such column");
-            }
-        }
-    }
 }
 
 /// Replaces the values of hidden columns in events.
@@ -138,12 +130,7 @@ struct MaskedTable {
 }
 
 impl EventMask {
-    /// Returns an `EventMask` that applies the process-wide masks.
-    pub(crate) fn installed() -> Self {
-        Self::new(MASKS.get().cloned().unwrap_or_default())
-    }
-
-    fn new(masks: Masks) -> Self {
+    pub(crate) fn new(masks: Masks) -> Self {
         EventMask { masks, last_table: None }
     }
 

@@ -3,14 +3,14 @@
 use binlog_catalog::{ChangeKind, Column, Row, RowChange, Table, Value};
 use binlog_types::HIDDEN_VALUE;
 
-use crate::output::masks;
+use crate::output::masks::Masks;
 
 /// Identifies a row by its key columns, for example `(id = 5)`. For a keyless table, uses the first four columns.
-pub(crate) fn key_text(key: Option<&[usize]>, table: &Table, row: &Row) -> String {
+pub(crate) fn key_text(key: Option<&[usize]>, table: &Table, row: &Row, masks: &Masks) -> String {
     let first_columns: Vec<usize> = (0..table.columns.len().min(4)).collect();
     let column_text = |index: &usize| {
         let (column, value) = (table.columns.get(*index)?, row.get(*index)?.as_ref()?);
-        if masks::hides(None, &table.name, &column.name) {
+        if masks.hides(None, &table.name, &column.name) {
             return Some(format!("{} = {HIDDEN_VALUE}", column.name));
         }
         let text = value
@@ -23,20 +23,20 @@ pub(crate) fn key_text(key: Option<&[usize]>, table: &Table, row: &Row) -> Strin
 }
 
 /// Names a change and its row, for example `UPDATE  shop.orders (id = 5)`.
-pub(crate) fn change_text(change: &RowChange) -> String {
+pub(crate) fn change_text(change: &RowChange, masks: &Masks) -> String {
     let table = &change.table.table;
     let (kind, row) = match &change.kind {
         ChangeKind::Insert(row) => ("INSERT", row),
         ChangeKind::Delete(row) => ("DELETE", row),
         ChangeKind::Update { before, .. } => ("UPDATE", before),
     };
-    let key = key_text(table.key_columns().as_deref(), table, row);
+    let key = key_text(table.key_columns().as_deref(), table, row, masks);
     format!("{kind}  {}.{} {key}", change.table.schema, table.name)
 }
 
 /// Lists the values of an inserted or deleted row, or the columns that an update changes.
-pub(crate) fn values_text(change: &RowChange) -> String {
-    let value_text = |column: &Column, value: &Value| match masks::hides(
+pub(crate) fn values_text(change: &RowChange, masks: &Masks) -> String {
+    let value_text = |column: &Column, value: &Value| match masks.hides(
         Some(&change.table.schema),
         &change.table.table.name,
         &column.name,

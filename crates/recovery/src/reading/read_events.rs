@@ -8,7 +8,6 @@ use binlog_types::Range;
 
 use crate::context::Context;
 use crate::error::Error;
-use crate::output::masks::warn_unknown_columns;
 use crate::reading::counts::Counts;
 use crate::reading::progress_bar::ProgressBar;
 
@@ -56,7 +55,7 @@ pub(crate) async fn read_batches(
         first_commit_ts = first_commit_ts.or_else(|| batch.events.first().map(Event::commit_ts));
         for event in &batch.events {
             counts.add(event);
-            warn_unknown_columns(event);
+            context.masks.warn_unknown_columns(event);
         }
         let (skipped_count, is_last) = (batch.skipped_count, batch.is_last);
         if !each(batch)? {

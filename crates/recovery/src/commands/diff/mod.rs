@@ -14,6 +14,7 @@ use crate::commands::undo::{FollowedTables, UndoReport, changes_unique_key};
 use crate::context::Context;
 use crate::error::Error;
 use crate::output::change_output::{self, ChangeFormat, Rows};
+use crate::output::masks::Masks;
 use crate::output::row_text::{change_text, values_text};
 use crate::output::text::Format;
 use crate::reading::counts::RowCounts;
@@ -101,7 +102,7 @@ pub async fn diff(settings: &DiffSettings, context: &Context) -> Result<DiffRepo
             }
             let Ok(Some(difference)) = difference else { return Ok(()) };
             match format {
-                ChangeFormat::Description => writer.write_line(&difference.text(net)),
+                ChangeFormat::Description => writer.write_line(&difference.text(net, &context.masks)),
                 ChangeFormat::Text(Format::Sql(_)) => {
                     let changes =
                         difference.sql_changes().into_iter().filter(|change| sql_pass(&change.kind) == pass);
@@ -183,16 +184,16 @@ fn compare_images(
 
 impl Difference {
     /// Describes the row and how it differs, on two lines.
-    fn text(&self, net: &NetChange) -> String {
+    fn text(&self, net: &NetChange, masks: &Masks) -> String {
         let (last, changes) = (net.last_commit_ts, net.selected_count);
         let times =
             if changes == 1 { "changed once".to_owned() } else { format!("changed {changes} times, last") };
         let copies = if self.copies > 1 { format!("  {} copies", self.copies) } else { String::new() };
         format!(
             "{}{copies}  {times} at {}, commit_ts {last}\n    {}",
-            change_text(&self.change),
+            change_text(&self.change, masks),
             local_time(last.ts()),
-            values_text(&self.change)
+            values_text(&self.change, masks)
         )
     }
 

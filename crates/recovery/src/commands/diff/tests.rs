@@ -34,7 +34,7 @@ fn compare(keyed: bool, changes: Vec<ChangeKind>) -> (Vec<String>, DiffReport) {
             let difference = compare_images(versions, &tables, net);
             report.add(&difference);
             if let Some(difference) = difference.unwrap() {
-                let text = difference.text(net);
+                let text = difference.text(net, &Masks::default());
                 let (first, values) = text.split_once("\n    ").unwrap();
                 lines.push(format!("{} | {values}", first.split("  changed").next().unwrap()));
             }

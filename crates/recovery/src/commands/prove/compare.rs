@@ -13,6 +13,7 @@ use super::expected::{ExpectedContents, TableName, table_name};
 use super::report::{ProveReport, TableComparison};
 use crate::commands::undo::FollowedTables;
 use crate::error::Error;
+use crate::output::masks::Masks;
 use crate::output::row_text::key_text;
 use crate::reading::producer::Producer;
 
@@ -36,9 +37,11 @@ pub(super) async fn compare(
     session: &mut Session,
     mut report: ProveReport,
     position: CommitTs,
+    masks: &Masks,
 ) -> Result<ProveReport, Error> {
     let mut comparison = Comparison {
         session,
+        masks,
         tables: BTreeMap::new(),
         existing_tables: HashMap::new(),
         differences: Vec::new(),
@@ -191,6 +194,7 @@ fn send_rows(
 /// Compares rows with the destination, and collects the results.
 struct Comparison<'a> {
     session: &'a mut Session,
+    masks: &'a Masks,
     /// The results, by `db.table`.
     tables: BTreeMap<String, TableComparison>,
     /// The cached results of `check_existence`.
@@ -243,7 +247,7 @@ impl Comparison<'_> {
             let counts = row_counts::count_keyless(self.session, &first.table, &images, is_expected).await?;
             for (row, _) in rows.iter().zip(counts).filter(|(row, count)| row.copies != *count) {
                 self.table(&name).different_rows += 1;
-                self.add_difference(row.describe_difference());
+                self.add_difference(row.describe_difference(self.masks));
             }
             return Ok(());
         }
@@ -253,7 +257,7 @@ impl Comparison<'_> {
         for row in rows {
             if count_different(self.session, std::slice::from_ref(row)).await? > 0 {
                 self.table(&name).different_rows += 1;
-                self.add_difference(row.describe_difference());
+                self.add_difference(row.describe_difference(self.masks));
             }
         }
         Ok(())
@@ -276,10 +280,10 @@ impl Comparison<'_> {
 }
 
 impl ExpectedRow {
-    fn describe_difference(&self) -> String {
+    fn describe_difference(&self, masks: &Masks) -> String {
         let table = &self.table.table;
         let key = table.key_columns();
-        let row = key_text(key.as_deref(), table, &self.row);
+        let row = key_text(key.as_deref(), table, &self.row, masks);
         let problem =
             if self.copies == 0 { "is there, but should not be" } else { "differs from the binlogs" };
         format!("{}.{} {row} {problem}", self.table.schema, table.name)

@@ -93,7 +93,7 @@ pub async fn prove(settings: &ProveSettings, context: &Context) -> Result<ProveR
         saved.list().into_iter().filter(is_selected).for_each(|doubt| selected.add(doubt));
         report.summary.add_doubts(&selected);
     }
-    let report = compare::compare(expected, &mut session, report, position).await;
+    let report = compare::compare(expected, &mut session, report, position, &context.masks).await;
     session.close().await;
     report
 }

@@ -14,6 +14,7 @@ use binlog_types::{ClusterId, CommitTs, JobId, Range, SchemaVersion, StartTs, Ta
 use super::*;
 use crate::commands::undo::tests::sql_of;
 use crate::commands::undo::{UndoBuilder, UndoScope};
+use crate::output::masks::Masks;
 
 fn ddl(at: u64, query: &str, zone: Option<Zone>, changes: Vec<SchemaChange>) -> Event {
     Event::Ddl(Ddl {
@@ -144,9 +145,15 @@ async fn prove_on(events: &[Event], server: &SqlServer) -> ProveReport {
     events.iter().for_each(|event| expected.add_event(event).unwrap());
     let summary = Summary { range: whole(1000), ..Summary::default() };
     let mut session = Session::open(&target(server)).await.unwrap();
-    let report = compare::compare(expected, &mut session, ProveReport::new(summary), CommitTs::new(1000))
-        .await
-        .unwrap();
+    let report = compare::compare(
+        expected,
+        &mut session,
+        ProveReport::new(summary),
+        CommitTs::new(1000),
+        &Masks::default(),
+    )
+    .await
+    .unwrap();
     session.close().await;
     report
 }
@@ -213,7 +220,7 @@ async fn undone_timestamps_use_the_time_zone_of_the_ddl_session() {
         let scope = UndoScope { range: whole(30), filter, ..UndoScope::default() };
         let mut undo = UndoBuilder::new(scope, MemoryLimits::default());
         events.iter().for_each(|event| undo.add_event(event).unwrap());
-        let mut plan = undo.finish(CommitTs::new(100)).unwrap();
+        let mut plan = undo.finish(CommitTs::new(100), &Masks::default()).unwrap();
         let report = plan.report().to_string();
         assert!(report.contains("d.bare has no key, and its columns changed"), "{report}");
         // Each statement finds the row that it expects, or the script fails.

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use binlog_catalog::sql::{Token, tokens};
+use binlog_catalog::internals::{DdlKind, Object, Verb};
 use binlog_catalog::{Ddl, Event, Row, SchemaChange, TableFilter, TableKind, TableRef, Transaction};
 use binlog_range::{Bounds, CheckedRange, RangeSettings, Renames, RequiredNames};
 use binlog_sink::{Guard, GuardedChange};
@@ -17,6 +17,7 @@ use crate::advice::flashback;
 use crate::commands::undo::{Conflict, UndoBuilder, UndoPlan, UndoScope};
 use crate::context::Context;
 use crate::error::Error;
+use crate::output::masks::Masks;
 use crate::reading::counts::RowCounts;
 use crate::reading::read_events::read_events;
 
@@ -51,6 +52,7 @@ impl LaterChanges {
         settings: &TableCopySettings,
         snapshot: &mut SnapshotReader,
         moment: CommitTs,
+        masks: &Masks,
     ) -> Result<Self, Error> {
         if !settings.has_binlogs() {
             return Err(Error::OldRowsDeleted { moment, time: local_time(moment.ts()) });
@@ -97,7 +99,9 @@ impl LaterChanges {
                 }
                 Ok(replacement.is_none())
             };
-            read_events(range, &mut reader, "reading the later changes", &Context::default(), each).await?;
+            // The caller watches for the stop, so this context never stops.
+            let context = Context::with_masks(masks.clone());
+            read_events(range, &mut reader, "reading the later changes", &context, each).await?;
         }
         if let Some(Replacement { table, cause, commit_ts }) = replacement {
             let advice = flashback::advice_for_lost_table(&settings.range, &table, cause, commit_ts).await;
@@ -109,7 +113,7 @@ impl LaterChanges {
                 advice,
             });
         }
-        let plan = undo.finish(range.through)?;
+        let plan = undo.finish(range.through, masks)?;
         let report = plan.report();
         for note in &report.notes {
             tracing::info!("{note}");
@@ -131,7 +135,7 @@ impl LaterChanges {
     ///
     /// # Errors
     /// [`Error::LiveTableDiffers`] with some of the rows that differ.
-    pub(super) async fn check(self, snapshot: &mut SnapshotReader) -> Result<Self, Error> {
+    pub(super) async fn check(self, snapshot: &mut SnapshotReader, masks: &Masks) -> Result<Self, Error> {
         let total = self.count();
         if total > 0 {
             tracing::info!("comparing {total} changed rows with the live tables");
@@ -166,7 +170,7 @@ impl LaterChanges {
                 if different_rows.len() < MAX_SHOWN_ROWS
                     && !is_in_snapshot(snapshot, std::slice::from_ref(change)).await?
                 {
-                    different_rows.push(Conflict::of_change(change, "").row);
+                    different_rows.push(Conflict::of_change(change, "", masks).row);
                 }
             }
         }
@@ -241,8 +245,7 @@ fn find_replacement(
 }
 
 fn drops_database(query: &str) -> bool {
-    let words: Vec<Token<'_>> = tokens(query).take(2).collect();
-    matches!(words.as_slice(), [verb, object] if verb.is_word("drop") && (object.is_word("database") || object.is_word("schema")))
+    DdlKind::of(query) == Some(DdlKind::plain(Verb::Drop, Object::Database))
 }
 
 /// Whether every row of `chunk` in the snapshot matches its last image in the binlogs.

@@ -23,6 +23,7 @@ use crate::bookkeeping::action_log::ActionLog;
 use crate::commands::restore::table::RestoreTable;
 use crate::context::Context;
 use crate::error::Error;
+use crate::output::masks::Masks;
 use changes::LaterChanges;
 
 pub use report::{CopiedTable, TableCopyReport};
@@ -44,11 +45,15 @@ pub async fn copy_tables(
 ) -> Result<TableCopyReport, Error> {
     tokio::select! {
         () = context.stopped() => Err(Error::CopyInterrupted),
-        report = Box::pin(copy(settings, log)) => report,
+        report = Box::pin(copy(settings, &context.masks, log)) => report,
     }
 }
 
-async fn copy(settings: &TableCopySettings, log: &mut ActionLog) -> Result<TableCopyReport, Error> {
+async fn copy(
+    settings: &TableCopySettings,
+    masks: &Masks,
+    log: &mut ActionLog,
+) -> Result<TableCopyReport, Error> {
     let started = Instant::now();
     let mut reader = SnapshotReader::connect(&settings.live).await?;
     let cluster = &settings.range.cluster;
@@ -75,9 +80,9 @@ async fn copy(settings: &TableCopySettings, log: &mut ActionLog) -> Result<Table
     // Detect name conflicts now, because reading the binlogs may take a long time.
     copy_names(&target, &tables).await?;
     if let Some(moment) = moment.filter(|_| !reads_moment) {
-        let changes = LaterChanges::read(settings, &mut reader, moment).await?;
+        let changes = LaterChanges::read(settings, &mut reader, moment, masks).await?;
         tables.retain(|table| table.existed_before(&changes.created_tables));
-        later_changes = Some(changes.check(&mut reader).await?);
+        later_changes = Some(changes.check(&mut reader, masks).await?);
     }
     if tables.is_empty() {
         let mut tables = settings.tables_text.clone();

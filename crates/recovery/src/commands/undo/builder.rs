@@ -12,6 +12,7 @@ use super::selector::{Selector, UndoScope, record_of};
 use super::tables::FollowedTables;
 use crate::advice::loss::Loss;
 use crate::error::Error;
+use crate::output::masks::Masks;
 use crate::selection::transaction_id::TransactionId;
 
 #[derive(Debug)]
@@ -116,10 +117,12 @@ impl UndoBuilder {
     }
 
     /// Plans the undo. All events up to `through` must have been added.
+    /// `masks` apply wherever the report, the script or an error names a row.
     ///
     /// # Errors
     /// If temporary files cannot be read.
-    pub fn finish(mut self, through: CommitTs) -> Result<UndoPlan, Error> {
+    pub fn finish(mut self, through: CommitTs, masks: &Masks) -> Result<UndoPlan, Error> {
+        self.report.masks = masks.clone();
         // If the range has no start, only `-txn` or `-where` tell when the mistake was.
         self.report.restore_before = match (self.selector.range.after, self.report.first_selected) {
             (CommitTs::ZERO, first) => first.filter(|_| !self.selector.change_filter.selects_all()),

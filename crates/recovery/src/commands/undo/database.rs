@@ -168,7 +168,8 @@ impl UndoInDatabase {
         // One transaction needs no check, because it can roll back. With `skip_conflicts`, a check would only be out of date.
         if undo.total > 0 && (settings.dry_run || settings.batch_rows.is_some() && !settings.skip_conflicts) {
             tracing::info!("checking {} rows", undo.total - undo.done);
-            let findings = if settings.dry_run { &mut report } else { &mut UndoReport::default() };
+            // Only a dry run keeps the findings. A copy of the report has the masks for errors.
+            let findings = if settings.dry_run { &mut report } else { &mut report.clone() };
             let checked = tokio::select! {
             () = context.stopped() => Err(UndoError::Signal.into()),
             checked = Box::pin(check_plan(&plan, &mut self.table.session, undo.done, on_conflict, findings)) => checked,

@@ -6,6 +6,7 @@ use binlog_sink::{GuardedGroup, RowState, row_counts};
 use super::report::Conflict;
 use crate::error::Error;
 use crate::error::undo::UndoError;
+use crate::output::masks::Masks;
 
 pub(super) fn failed(source: impl Into<binlog_sink::Error>) -> Error {
     UndoError::StatementFailed { source: source.into() }.into()
@@ -60,9 +61,10 @@ pub(super) async fn find_differences(
     Ok(counts.into_iter().enumerate().filter(|(index, found)| !is_enough(*index, *found)).collect())
 }
 
-pub(super) fn row_changed(group: &GuardedGroup, index: usize, found: u64) -> Error {
+pub(super) fn row_changed(group: &GuardedGroup, index: usize, found: u64, masks: &Masks) -> Error {
     let change = &group.changes()[index];
     let expected = if change.expected.is_some() { change.copies } else { 0 };
-    let (row, statement) = (Conflict::of_change(change, "").row, shorten_sql(group.only(index).statement()));
+    let row = Conflict::of_change(change, "", masks).row;
+    let statement = shorten_sql(group.only(index).statement());
     UndoError::RowChanged { row, expected, found, statement }.into()
 }

@@ -170,7 +170,7 @@ async fn read_changes(
     }
     read(&checked_range, range, &tables, "reading", context, |event| undo.add_event(event)).await?;
     let unseen = undo.unseen_transactions.first().copied();
-    let plan = undo.finish(range.through)?;
+    let plan = undo.finish(range.through, &context.masks)?;
     let UndoReport { selected_changes, ddls, losses, .. } = plan.report();
     let is_empty = *selected_changes == 0 && ddls.is_empty() && losses.is_empty();
     match (&settings.undo_id, unseen.or(settings.transactions.first().copied().filter(|_| is_empty))) {

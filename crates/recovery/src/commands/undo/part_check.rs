@@ -58,7 +58,7 @@ pub(super) async fn check_plan(
             let index = change.table.table.indexes.get(taken.index).map_or("", |index| &index.name);
             let history = format!("another row has its value in the unique index {index} now");
             if on_conflict != OnConflict::Skip {
-                return Err(Conflict::of_change(&change, &history).into_error().into());
+                return Err(Conflict::of_change(&change, &history, &report.masks).into_error().into());
             }
             report.skip(&change, &history);
         }
@@ -86,7 +86,7 @@ async fn check_group<'a>(
         } else if on_conflict == OnConflict::Skip {
             report.skip(change, "somebody has changed it, but no binlog shows it");
         } else {
-            return Err(row_changed(group, index, found));
+            return Err(row_changed(group, index, found, &report.masks));
         }
     }
     Ok(possible.into_iter().flatten().collect())

@@ -14,6 +14,7 @@ use super::rows::{self, Action, Phase, Rules, changes_unique_key, halves};
 use super::tables::FollowedTables;
 use super::unique_values::unique_value_changes;
 use crate::error::Error;
+use crate::output::masks::Masks;
 
 /// The changed rows.
 #[derive(Debug)]
@@ -29,13 +30,14 @@ impl PlanRows {
         &mut self,
         tables: &FollowedTables,
         rules: Rules,
+        masks: &Masks,
         mut each: impl FnMut(&TableVersions, &NetChange, Action) -> Result<(), Error>,
     ) -> Result<(), Error> {
         let mut decide = |versions: &TableVersions, row: RowHistory| {
             if row.net.selected_count == 0 && !row.came_back {
                 return Ok(());
             }
-            each(versions, &row.net, rows::action(versions, tables, &row, rules))
+            each(versions, &row.net, rows::action(versions, tables, &row, rules, masks))
         };
         let histories = match self {
             PlanRows::Histories(histories) => histories,
@@ -87,7 +89,8 @@ impl UndoPlan {
             (PlanSize::default(), HashSet::new(), BTreeSet::new());
         let (mut changes_unique_values, mut inserts_keyless_rows) = (false, false);
         let mut digest = matches!(rows, PlanRows::Histories(_)).then(PlanDigest::default);
-        rows.for_each(&tables, rules, |versions, net, action| {
+        let masks = report.masks.clone();
+        rows.for_each(&tables, rules, &masks, |versions, net, action| {
             let version = net.after.as_ref().and_then(|image| versions.get(image.version));
             let keyless = version.filter(|version| version.key.is_none());
             keyless_tables.extend(keyless.map(|version| version.table.table.id));
@@ -152,7 +155,7 @@ impl UndoPlan {
         mut each: impl FnMut(&NetChange, GuardedChange, bool) -> Result<(), Error>,
     ) -> Result<(), Error> {
         let is_lost = |hash| self.lost_values.contains(&hash);
-        self.rows.for_each(&self.tables, self.rules, |_, net, action| {
+        self.rows.for_each(&self.tables, self.rules, &self.report.masks, |_, net, action| {
             let Action::Undo(change) = action else { return Ok(()) };
             let is_exchange = can_reinsert(&change)
                 && unique_value_changes(&change).iter().any(|value| value.gained.is_some_and(is_lost));
@@ -192,7 +195,7 @@ impl UndoPlan {
         mut each: impl FnMut(&TableRef, Row) -> Result<(), Error>,
     ) -> Result<(), Error> {
         let tables = &self.tables;
-        self.rows.for_each(tables, self.rules, |versions, net, action| {
+        self.rows.for_each(tables, self.rules, &self.report.masks, |versions, net, action| {
             let (Some(image), Action::Keep) = (&net.after, action) else { return Ok(()) };
             let Some(version) = versions.get(image.version).filter(|version| version.key.is_some()) else {
                 return Ok(());

@@ -10,6 +10,7 @@ use binlog_types::{CommitTs, Range, RecordId, SourceGap, local_time};
 use crate::advice::loss::Loss;
 use crate::advice::shell::{self, SourceFlags};
 use crate::error::undo::UndoError;
+use crate::output::masks::Masks;
 use crate::output::row_text::key_text;
 use crate::reading::counts::RowCounts;
 
@@ -27,11 +28,11 @@ pub struct Conflict {
 
 impl Conflict {
     /// `history` says why the change of the row is not possible.
-    pub(crate) fn of_change(change: &GuardedChange, history: &str) -> Self {
+    pub(crate) fn of_change(change: &GuardedChange, history: &str, masks: &Masks) -> Self {
         let table = &change.table;
         let row = change.expected.as_ref().or(change.wanted.as_ref());
         let key = table.table.key_columns();
-        let key = row.map(|row| key_text(key.as_deref(), &table.table, row)).unwrap_or_default();
+        let key = row.map(|row| key_text(key.as_deref(), &table.table, row, masks)).unwrap_or_default();
         Conflict { row: format!("{}.{} {key}", table.schema, table.table.name), history: history.to_owned() }
     }
 
@@ -90,6 +91,8 @@ pub struct UndoReport {
     /// The command that takes this undo back. Only set after an undo in the source cluster.
     pub take_back: Option<String>,
     pub(super) source_flags: SourceFlags,
+    /// The columns to hide in the names of rows.
+    pub(super) masks: Masks,
     /// The undo has changed the database.
     is_committed: bool,
 }
@@ -171,7 +174,7 @@ impl UndoReport {
     pub(super) fn skip(&mut self, change: &GuardedChange, reason: &str) {
         let count = self.rows_like(change);
         *count = count.saturating_sub(change.copies);
-        self.add_conflict(Conflict::of_change(change, reason));
+        self.add_conflict(Conflict::of_change(change, reason, &self.masks));
     }
 
     /// Records that so many rows like this one needed no change, because they have their earlier values.

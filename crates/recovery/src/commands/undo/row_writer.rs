@@ -84,7 +84,7 @@ impl RowWriter<'_> {
 
     fn value_is_taken(&mut self, change: &GuardedChange, on_conflict: OnConflict) -> Result<(), Error> {
         if on_conflict != OnConflict::Skip {
-            return Err(Conflict::of_change(change, VALUE_TAKEN).into_error().into());
+            return Err(Conflict::of_change(change, VALUE_TAKEN, &self.report.masks).into_error().into());
         }
         self.report.skip(change, VALUE_TAKEN);
         Ok(())
@@ -104,7 +104,7 @@ impl RowWriter<'_> {
         }
         for index in self.without_undone(group, changed, on_conflict).await? {
             if on_conflict != OnConflict::Skip {
-                return Err(row_changed(group, index, 0));
+                return Err(row_changed(group, index, 0, &self.report.masks));
             }
             let mut change = group.changes()[index].clone();
             // Some copies of a keyless row may be deleted.
@@ -121,7 +121,7 @@ impl RowWriter<'_> {
         match Box::pin(find_differences(self.session, group)).await {
             Ok(differences) => {
                 let (index, found) = differences.first().copied().unwrap_or_default();
-                row_changed(group, index, found)
+                row_changed(group, index, found, &self.report.masks)
             }
             Err(error) => error,
         }

@@ -10,6 +10,7 @@ use super::history::{ColumnHistory, RowHistory};
 use super::report::Conflict;
 use super::tables::FollowedTables;
 use crate::error::Error;
+use crate::output::masks::Masks;
 use crate::output::row_text::key_text;
 use crate::selection::undo_options::UndoOptions;
 
@@ -66,12 +67,13 @@ pub(super) fn action(
     tables: &FollowedTables,
     history: &RowHistory,
     rules: Rules,
+    masks: &Masks,
 ) -> Action {
     let net = &history.net;
     let Some(image) = net.after.as_ref().or(net.before.as_ref()) else { return Action::Keep };
     let Some(version) = versions.get(image.version) else { return Action::Keep };
     let action = tables.present_version(version.table.table.id).map_err(str::to_owned).and_then(|table| {
-        let row = ChangedRow { versions, tables, table, image, history, rules };
+        let row = ChangedRow { versions, tables, table, image, history, rules, masks };
         if version.key.is_some() { row.keyed() } else { row.keyless() }
     });
     action.unwrap_or_else(Action::Impossible)
@@ -86,6 +88,7 @@ struct ChangedRow<'a> {
     image: &'a Image,
     history: &'a RowHistory,
     rules: Rules,
+    masks: &'a Masks,
 }
 
 impl ChangedRow<'_> {
@@ -198,8 +201,9 @@ impl ChangedRow<'_> {
 
     fn conflict(&self, later_changes: &str, dependents: Vec<RecordId>, is_in_other_columns: bool) -> Action {
         let version = self.versions.get(self.image.version);
-        let key =
-            version.map(|version| key_text(version.key.as_deref(), &version.table.table, &self.image.row));
+        let key = version.map(|version| {
+            key_text(version.key.as_deref(), &version.table.table, &self.image.row, self.masks)
+        });
         let conflict = Conflict {
             row: format!("{}.{} {}", self.table.schema, self.table.table.name, key.unwrap_or_default()),
             history: format!(

@@ -17,6 +17,7 @@ use super::plan::{UndoPlan, is_half};
 use super::report::Conflict;
 use super::rows::{change_size, split_copies};
 use crate::error::Error;
+use crate::output::masks::Masks;
 
 /// The error text before and after the name of the missing row. Servers show at most 200 characters of the whole text.
 const EXPLANATION: [&str; 2] = [
@@ -39,7 +40,8 @@ pub fn write(plan: &mut UndoPlan, out: &mut dyn Write, path: &str) -> Result<(),
     let output_error = |source: io::Error| Error::Output { path: path.to_owned(), source };
     write_header(plan, out).map_err(output_error)?;
     let (skips, is_small) = (plan.rules.skip_conflicts, plan.report().changed_rows() <= MAX_SINGLE_ROWS);
-    let mut script = Script { out, groups: GuardedGroups::new(None), skips, rows: 0 };
+    let masks = plan.report().masks.clone();
+    let mut script = Script { out, masks: &masks, groups: GuardedGroups::new(None), skips, rows: 0 };
     plan.for_each_change(|net, change| {
         let may_skip = skips && !is_half(net, &change);
         if is_small || may_skip != script.skips {
@@ -92,6 +94,7 @@ fn write_header(plan: &UndoPlan, out: &mut dyn Write) -> io::Result<()> {
 
 struct Script<'a> {
     out: &'a mut dyn Write,
+    masks: &'a Masks,
     groups: GuardedGroups,
     /// The open groups skip rows that are not as expected.
     skips: bool,
@@ -123,9 +126,12 @@ impl Script<'_> {
 
     /// Writes what follows the statement of a group, which should have changed `count` rows.
     fn write_check(&mut self, group: &GuardedGroup, count: &str) -> io::Result<()> {
-        let (changes, name) = (group.changes(), group_name(group));
+        let masks = self.masks;
+        let changes = group.changes();
+        let name = group_name(group, masks);
         let names = |bits: &str| {
-            format!("MAKE_SET({bits}, {})", changes.iter().map(row_name).collect::<Vec<_>>().join(", "))
+            let rows: Vec<String> = changes.iter().map(|change| row_name(change, masks)).collect();
+            format!("MAKE_SET({bits}, {})", rows.join(", "))
         };
         if !self.skips {
             // The error of an INSERT names the key.
@@ -188,8 +194,9 @@ impl Script<'_> {
 
     /// Leaves the hashes of the deleted rows in `@undo_deleted`, or NULL if these are all.
     fn delete_by_fingerprints(&mut self, group: &GuardedGroup, prints: &Fingerprints) -> io::Result<()> {
-        let (copies, name, width) =
-            (group.changes()[0].copies, group_name(group), Fingerprints::HASH_DIGITS + 1);
+        let copies = group.changes()[0].copies;
+        let name = group_name(group, self.masks);
+        let width = Fingerprints::HASH_DIGITS + 1;
         let length = (0..group.changes().len()).filter_map(|index| prints.hash(index)).count() * width;
         let hashes = |test: &str| format!("IFNULL(GROUP_CONCAT(IF(copies {test} {copies}, hash, NULL)), '')");
         writeln!(
@@ -237,8 +244,8 @@ impl Script<'_> {
 }
 
 /// Names the row's table and key, in at most [`MAX_ROW_NAME`] characters.
-fn short_name(change: &GuardedChange) -> String {
-    let mut name = Conflict::of_change(change, "").row;
+fn short_name(change: &GuardedChange, masks: &Masks) -> String {
+    let mut name = Conflict::of_change(change, "", masks).row;
     if let Some((end, _)) = name.char_indices().nth(MAX_ROW_NAME - 1) {
         name.truncate(end);
         name.push('…');
@@ -246,12 +253,12 @@ fn short_name(change: &GuardedChange) -> String {
     name
 }
 
-fn row_name(change: &GuardedChange) -> String {
-    text_literal(&short_name(change))
+fn row_name(change: &GuardedChange, masks: &Masks) -> String {
+    text_literal(&short_name(change, masks))
 }
 
-fn group_name(group: &GuardedGroup) -> String {
-    let first = short_name(&group.changes()[0]);
+fn group_name(group: &GuardedGroup, masks: &Masks) -> String {
+    let first = short_name(&group.changes()[0], masks);
     text_literal(&if group.changes().len() == 1 { first } else { first + " or a row after it" })
 }
 

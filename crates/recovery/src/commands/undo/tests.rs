@@ -24,6 +24,7 @@ use binlog_types::{ClusterId, CommitTs, NodeId, SchemaVersion, StartTs, SystemCl
 use prost::Message;
 
 use super::*;
+use crate::output::masks::Masks;
 use crate::reading::counts::RowCounts;
 use crate::selection::condition::Condition;
 
@@ -78,7 +79,7 @@ pub(super) fn undo_of(events: &[Event], scope: UndoScope, seen: CommitTs, limits
     for event in events.iter().filter(|e| e.commit_ts() > after && e.commit_ts() <= seen) {
         undo.add_event(event).unwrap();
     }
-    undo.finish(seen).unwrap()
+    undo.finish(seen, &Masks::default()).unwrap()
 }
 
 /// Returns the script of an undo.

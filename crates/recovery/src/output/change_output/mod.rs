@@ -40,7 +40,7 @@ pub(crate) fn open(
     let format = match format {
         ChangeFormat::Description => Format::Print,
         ChangeFormat::Text(format) => format,
-        ChangeFormat::Parquet => return parquet::open(path, rows, range, temp_dir),
+        ChangeFormat::Parquet => return parquet::open(path, rows, range, temp_dir, &context.masks),
     };
     let mut writer = TextWriter::open(format, path, context)?;
     writer.write_header(range)?;

@@ -6,8 +6,9 @@ use binlog_types::Range;
 
 use super::writer::{ChangeWriter, Rows};
 use crate::error::Error;
+use crate::output::masks::Masks;
 
-pub(super) fn open(_: &Path, _: Rows, _: Range, _: &Path) -> Result<Box<dyn ChangeWriter>, Error> {
+pub(super) fn open(_: &Path, _: Rows, _: Range, _: &Path, _: &Masks) -> Result<Box<dyn ChangeWriter>, Error> {
     let text = "this reparo cannot write Parquet: it was built without the feature parquet, as the demo is. Use a full build";
     Err(Error::Config(text.to_owned()))
 }

@@ -9,7 +9,7 @@ use binlog_types::Range;
 
 use super::writer::{ChangeWriter, Rows};
 use crate::error::Error;
-use crate::output::masks::EventMask;
+use crate::output::masks::{EventMask, Masks};
 
 struct ParquetOutput {
     writer: Writer,
@@ -21,6 +21,7 @@ pub(super) fn open(
     rows: Rows,
     range: Range,
     temp_dir: &Path,
+    masks: &Masks,
 ) -> Result<Box<dyn ChangeWriter>, Error> {
     let (host, process) = (binlog_cli::hostname().unwrap_or_default(), std::process::id());
     // Two containers can have the same host name and process id.
@@ -37,7 +38,7 @@ pub(super) fn open(
         limits: Limits::default(),
     };
     let writer = Writer::open(&settings).map_err(boxed)?;
-    Ok(Box::new(ParquetOutput { writer, mask: EventMask::installed() }))
+    Ok(Box::new(ParquetOutput { writer, mask: EventMask::new(masks.clone()) }))
 }
 
 impl ChangeWriter for ParquetOutput {

@@ -46,7 +46,7 @@ impl TextWriter {
             is_for_spreadsheets: context.is_csv_for_spreadsheets,
             output_name,
             out,
-            mask: EventMask::installed(),
+            mask: EventMask::new(context.masks.clone()),
             open_transaction: None,
         })
     }

@@ -17,6 +17,7 @@ use super::table::{Precision, SampledRow, SampledTable};
 use crate::commands::restore::next_ddl::NextDdlFinder;
 use crate::context::Context;
 use crate::error::Error;
+use crate::output::masks::Masks;
 use crate::reading::counts::Counts;
 use crate::reading::progress_bar::ProgressBar;
 
@@ -46,7 +47,7 @@ pub(super) async fn find_differences(
                 break 'range;
             }
             counts.add(event);
-            check.add_event(session, event).await.map_err(Error::sink(position))?;
+            check.add_event(session, event, &context.masks).await.map_err(Error::sink(position))?;
         }
         progress.update(&counts, None, reader.position());
         if batch.is_last {
@@ -54,7 +55,7 @@ pub(super) async fn find_differences(
         }
     }
     progress.finish();
-    check.finish(session).await.map_err(Error::sink(position))
+    check.finish(session, &context.masks).await.map_err(Error::sink(position))
 }
 
 #[derive(Debug)]
@@ -78,7 +79,12 @@ impl AllRows {
         AllRows { sample, first_versions: Some(FirstVersions::default()) }
     }
 
-    pub(super) async fn add_event(&mut self, session: &mut Session, event: &Event) -> Result<(), SinkError> {
+    pub(super) async fn add_event(
+        &mut self,
+        session: &mut Session,
+        event: &Event,
+        masks: &Masks,
+    ) -> Result<(), SinkError> {
         match event {
             Event::Ddl(ddl) => match &mut self.first_versions {
                 Some(first_versions) if !ddl.changes.is_empty() => {
@@ -95,7 +101,7 @@ impl AllRows {
                         self.sample.add_change(txn.commit_ts, change);
                     }
                     if self.sample.is_nearly_full() {
-                        self.compare_portion(session).await?;
+                        self.compare_portion(session, masks).await?;
                     }
                 }
             }
@@ -103,19 +109,23 @@ impl AllRows {
         Ok(())
     }
 
-    async fn compare_portion(&mut self, session: &mut Session) -> Result<(), SinkError> {
+    async fn compare_portion(&mut self, session: &mut Session, masks: &Masks) -> Result<(), SinkError> {
         for table in self.sample.tables.values_mut() {
             let rows: Vec<(u64, SampledRow)> = table.take_rows().into_iter().collect();
             for chunk in rows.chunks(ROWS_PER_QUERY) {
-                compare_rows(session, table, chunk).await?;
+                compare_rows(session, table, chunk, masks).await?;
             }
         }
         self.sample.count_states();
         Ok(())
     }
 
-    pub(super) async fn finish(mut self, session: &mut Session) -> Result<Vec<String>, SinkError> {
-        self.compare_portion(session).await?;
+    pub(super) async fn finish(
+        mut self,
+        session: &mut Session,
+        masks: &Masks,
+    ) -> Result<Vec<String>, SinkError> {
+        self.compare_portion(session, masks).await?;
         for table in self.first_versions.iter().flat_map(|versions| &versions.partly_compared) {
             tracing::warn!(
                 table,
@@ -143,6 +153,7 @@ async fn compare_rows(
     session: &mut Session,
     table: &mut SampledTable,
     rows: &[(u64, SampledRow)],
+    masks: &Masks,
 ) -> Result<(), SinkError> {
     let all: Vec<&SampledRow> = rows.iter().map(|(_, row)| row).collect();
     let are_all_known = have_known_states(session, table, &all).await?;
@@ -151,8 +162,8 @@ async fn compare_rows(
             table.suspects.remove(hash);
             table.cleared.insert(*hash);
         } else {
-            let text =
-                (table.suspects.len() < MAX_DESCRIBED_SUSPECTS).then(|| has_no_known_state(table, row));
+            let text = (table.suspects.len() < MAX_DESCRIBED_SUSPECTS)
+                .then(|| has_no_known_state(table, row, masks));
             table.suspects.entry(*hash).or_insert(text);
         }
     }

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use super::sample::{MIN_ROWS, Sample};
 use super::table::{RowState, SampledRow, SampledTable};
+use crate::output::masks::Masks;
 use crate::output::row_text::key_text;
 
 pub(super) const ROWS_PER_QUERY: usize = 16;
@@ -25,13 +26,14 @@ pub(super) async fn find_differences(
     session: &mut Session,
     sample: &Sample,
     continues_restore: bool,
+    masks: &Masks,
 ) -> Result<Vec<String>, SinkError> {
     let mut tables: Vec<(&String, &SampledTable)> = sample.tables.iter().collect();
     tables.sort_by_key(|(name, _)| *name);
     let mut differences = Vec::new();
     for (_, table) in &tables {
         let rows: Vec<&SampledRow> = table.rows.values().take(MIN_ROWS).collect();
-        compare_rows(session, table, &rows, continues_restore, &mut differences).await?;
+        compare_rows(session, table, &rows, continues_restore, masks, &mut differences).await?;
         if differences.len() >= MAX_DIFFERENCES {
             return Ok(differences);
         }
@@ -44,7 +46,7 @@ pub(super) async fn find_differences(
                 tracing::info!(table = name, "compared only a part of the changed rows, to save time");
                 return Ok(differences);
             }
-            compare_rows(session, table, chunk, continues_restore, &mut differences).await?;
+            compare_rows(session, table, chunk, continues_restore, masks, &mut differences).await?;
             if differences.len() >= MAX_DIFFERENCES {
                 return Ok(differences);
             }
@@ -58,11 +60,12 @@ async fn compare_rows(
     table: &SampledTable,
     rows: &[&SampledRow],
     continues_restore: bool,
+    masks: &Masks,
     differences: &mut Vec<String>,
 ) -> Result<(), SinkError> {
     let result = match table.version.key {
-        Some(_) => compare_keyed(session, table, rows, differences).await,
-        None => compare_keyless(session, table, rows, continues_restore, differences).await,
+        Some(_) => compare_keyed(session, table, rows, masks, differences).await,
+        None => compare_keyless(session, table, rows, continues_restore, masks, differences).await,
     };
     match result {
         Err(error) if !error.is_retryable() => {
@@ -78,6 +81,7 @@ async fn compare_keyed(
     session: &mut Session,
     table: &SampledTable,
     rows: &[&SampledRow],
+    masks: &Masks,
     differences: &mut Vec<String>,
 ) -> Result<(), SinkError> {
     for chunk in rows.chunks(ROWS_PER_QUERY) {
@@ -88,7 +92,7 @@ async fn compare_keyed(
             if differences.len() < MAX_DIFFERENCES
                 && !have_known_states(session, table, std::slice::from_ref(row)).await?
             {
-                differences.push(has_no_known_state(table, row));
+                differences.push(has_no_known_state(table, row, masks));
             }
         }
     }
@@ -139,6 +143,7 @@ async fn compare_keyless(
     table: &SampledTable,
     rows: &[&SampledRow],
     continues_restore: bool,
+    masks: &Masks,
     differences: &mut Vec<String>,
 ) -> Result<(), SinkError> {
     for chunk in rows.chunks(KEYLESS_ROWS_PER_QUERY) {
@@ -155,7 +160,7 @@ async fn compare_keyless(
             if differences.len() < MAX_DIFFERENCES {
                 differences.push(format!(
                     "{}: the range deletes {} copies of this row, but the destination has {copies}",
-                    describe(table, row),
+                    describe(table, row, masks),
                     row.required_copies
                 ));
             }
@@ -175,24 +180,25 @@ async fn compare_keyless(
         {
             differences.push(format!(
                 "{}: the range inserts this row, but the destination already has it",
-                describe(table, row)
+                describe(table, row, masks)
             ));
         }
     }
     Ok(())
 }
 
-pub(super) fn has_no_known_state(table: &SampledTable, row: &SampledRow) -> String {
-    let (row, first_change) = (describe(table, row), row.first_change);
+pub(super) fn has_no_known_state(table: &SampledTable, row: &SampledRow, masks: &Masks) -> String {
+    let first_change = row.first_change;
+    let row = describe(table, row, masks);
     let time = local_time(first_change.ts());
     format!("{row} matches no version of the row in the binlogs (first change at {first_change}, {time})")
 }
 
-fn describe(table: &SampledTable, row: &SampledRow) -> String {
+fn describe(table: &SampledTable, row: &SampledRow, masks: &Masks) -> String {
     let definition = &table.version.table;
     let values = row
         .states
         .first()
-        .map(|state| key_text(table.version.key.as_deref(), &definition.table, &state.values));
+        .map(|state| key_text(table.version.key.as_deref(), &definition.table, &state.values, masks));
     format!("{}.{} {}", definition.schema, definition.table.name, values.unwrap_or_default())
 }

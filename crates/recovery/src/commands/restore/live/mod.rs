@@ -227,7 +227,9 @@ impl LiveDataCheck {
             let find = all_rows::find_differences(&mut session, range, check, self.until_next_ddl, context);
             differences = Box::pin(find).await?;
         }
-        let sampled = compare::find_differences(&mut session, &self.sample, self.continues_restore).await;
+        let sampled =
+            compare::find_differences(&mut session, &self.sample, self.continues_restore, &context.masks)
+                .await;
         session.close().await;
         differences.extend(sampled.map_err(Error::sink(position))?);
         if differences.is_empty() {

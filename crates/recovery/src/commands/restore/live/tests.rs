@@ -6,6 +6,7 @@ use binlog_testkit::SqlServer;
 use binlog_types::{SchemaVersion, TableId};
 
 use super::*;
+use crate::output::masks::Masks;
 
 fn table(keyed: bool) -> TableRef {
     let table = TableBuilder::new(TableId(1), "t", SchemaVersion(1));
@@ -49,7 +50,10 @@ async fn differences(
         sample.add_change(CommitTs::new(1), &RowChange { table: table.clone(), kind });
     }
     let mut session = Session::open(&destination(server)).await.unwrap();
-    compare::find_differences(&mut session, &sample, continues_restore).await.unwrap().join("; ")
+    compare::find_differences(&mut session, &sample, continues_restore, &Masks::default())
+        .await
+        .unwrap()
+        .join("; ")
 }
 
 #[tokio::test]
@@ -132,8 +136,8 @@ async fn all_rows_are_compared_with_all_their_states() {
     let event = transaction(&table, kinds);
     let mut session = Session::open(&destination(&server)).await.unwrap();
     let mut check = AllRows::new(BTreeSet::from(["d.t".to_owned()]));
-    check.add_event(&mut session, &event).await.unwrap();
-    let found = check.finish(&mut session).await.unwrap();
+    check.add_event(&mut session, &event, &Masks::default()).await.unwrap();
+    let found = check.finish(&mut session, &Masks::default()).await.unwrap();
     let keys: Vec<&str> = found.iter().map(|text| text.split(" matches").next().unwrap()).collect();
     assert_eq!(keys, ["d.t (id = 29999)", "d.t (id = 77)"]);
 }
@@ -163,9 +167,9 @@ async fn in_place_a_live_double_is_found_behind_an_alter_and_a_rename() {
         Event::Ddl(binlog_snapshot::ddl_of(CommitTs::new(1), ddls)),
         transaction(&renamed, (1..=2).map(delete)),
     ] {
-        check.add_event(&mut session, &event).await.unwrap();
+        check.add_event(&mut session, &event, &Masks::default()).await.unwrap();
     }
-    let found = check.finish(&mut session).await.unwrap();
+    let found = check.finish(&mut session, &Masks::default()).await.unwrap();
     assert!(matches!(&found[..], [row] if row.starts_with("d.t (id = 2) matches no version")), "{found:?}");
 }
 

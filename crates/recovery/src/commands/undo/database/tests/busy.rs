@@ -10,6 +10,7 @@ use crate::commands::undo::UndoBuilder;
 use crate::commands::undo::dependents::DependentSearch;
 use crate::commands::undo::selector::Selector;
 use crate::commands::undo::tests::sql_of;
+use crate::output::masks::Masks;
 use crate::selection::undo_options::UndoOptions;
 
 const PRODUCTS: i64 = 200;
@@ -75,7 +76,7 @@ impl Shop {
             builder.selector.dependents = search.finish();
         }
         self.events.iter().for_each(|event| builder.add_event(event).unwrap());
-        builder.finish(CommitTs::new(1000)).unwrap()
+        builder.finish(CommitTs::new(1000), &Masks::default()).unwrap()
     }
 
     /// Creates the table as the mistake has left it, and runs `later` in its database.
