@@ -144,7 +144,7 @@ mod tests {
     use std::sync::Arc;
 
     use binlog_catalog::{ChangeKind, Chunk, ColumnType, TableBuilder, TableRef};
-    use binlog_reparo::Condition;
+    use binlog_recovery::Condition;
     use binlog_types::{SchemaVersion, TableId};
 
     use super::*;

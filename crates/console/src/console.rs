@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use binlog_cli::without_password;
 use binlog_monitor::page::{Link, Page};
+use binlog_recovery::{Masks, source_arguments};
 use binlog_types::{ClockHandle, Ts};
 use maud::html;
 use tokio::sync::Semaphore;
@@ -27,14 +28,16 @@ const PAGES: [(&str, &str); 5] = [
 pub(crate) struct Console {
     /// `settings.window.range` is the source. Its `cluster` says how to reach the registry and the nodes, with TLS.
     pub(crate) settings: Settings,
+    /// The columns whose values no page shows.
+    pub(crate) masks: Masks,
     pub(crate) clock: ClockHandle,
     /// Each running query has a permit.
     pub(crate) queries: Arc<Semaphore>,
 }
 
 impl Console {
-    pub(crate) fn new(settings: Settings, clock: ClockHandle) -> Self {
-        Console { settings, clock, queries: Arc::new(Semaphore::new(MAX_QUERIES)) }
+    pub(crate) fn new(settings: Settings, masks: Masks, clock: ClockHandle) -> Self {
+        Console { settings, masks, clock, queries: Arc::new(Semaphore::new(MAX_QUERIES)) }
     }
 
     /// The present time.
@@ -42,9 +45,15 @@ impl Console {
         Ts::compose(self.clock.unix_millis(), 0)
     }
 
+    /// Whether `-mask` is set. Then the console writes no SQL, because SQL needs all values.
+    pub(crate) fn has_masks(&self) -> bool {
+        !self.masks.is_empty()
+    }
+
     /// The frame of the page with this title in the navigation.
     pub(crate) fn page(&self, title: &str) -> Page {
-        let sources = self.settings.arguments.windows(2).filter(|words| words[0].starts_with("-from"));
+        let arguments = source_arguments(&self.settings.window.range);
+        let sources = arguments.windows(2).filter(|words| words[0].starts_with("-from"));
         let sources: Vec<String> = sources.map(|words| without_password(&words[1])).collect();
         let zone = binlog_types::output_zone();
         let offset = || {

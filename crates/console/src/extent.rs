@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use binlog_monitor::page::Tone;
-use binlog_reparo::{Window, WindowSettings};
+use binlog_recovery::Window;
 use binlog_types::{CommitTs, Range};
 use maud::{Markup, html};
 
@@ -30,8 +30,8 @@ pub(crate) struct Extent {
 
 impl Extent {
     pub(crate) async fn read(console: &Console) -> anyhow::Result<Self> {
-        let settings = WindowSettings { backups: Vec::new(), ..console.settings.window.clone() };
-        Self::of(console, &Box::pin(binlog_reparo::window(&settings)).await?).await
+        let window = Box::pin(binlog_recovery::window(&console.settings.window.range, &[])).await?;
+        Self::of(console, &window).await
     }
 
     pub(crate) async fn of(console: &Console, window: &Window) -> anyhow::Result<Self> {
@@ -45,7 +45,7 @@ impl Extent {
             // The source does not know its beginning.
             range.after = through;
             let everything = Scope { stop: through.to_string(), ..Scope::default() };
-            let first = Command::new(console, "look", &everything);
+            let first = Command::new(console, &everything)?;
             first
                 .look(|event| {
                     range.after = event.commit_ts().ts().prev().into();

@@ -2,7 +2,7 @@
 
 use binlog_catalog::accidents::{Accident, AccidentKind, Undone};
 use binlog_monitor::page::Tone;
-use binlog_reparo::{Activity, TransactionSummary};
+use binlog_recovery::{Activity, TransactionSummary};
 use binlog_types::CommitTs;
 use maud::{Markup, html};
 

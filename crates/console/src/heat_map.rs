@@ -1,6 +1,6 @@
 //! The heat map: a line for each table, a column for each interval.
 
-use binlog_reparo::{Activity, RowCounts};
+use binlog_recovery::{Activity, RowCounts};
 use maud::{Markup, html};
 
 use crate::axis::Axis;

@@ -2,14 +2,14 @@
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! The console reads no binlogs itself. A page turns its address into the flags of a reparo command, runs the command
-//! through reparo's library, and shows the result. It writes to no database.
+//! The console reads no binlogs itself. A page turns its address into a request, runs it
+//! through `binlog_recovery`, and shows the result. It writes to no database.
 //!
 //! - [`health`]: the checks of `binlogctl doctor`, which the first page shows, too.
 //! - `routes`: all pages. Start here.
 //! - `access`: who may see them.
 //! - `console`: the state that all pages share.
-//! - `scope`, `command`: from an address to a command.
+//! - `scope`, `command`: from an address to a request, and to its command for a shell.
 //! - `query`: runs a command with progress, and stops it when the browser leaves.
 
 mod access;

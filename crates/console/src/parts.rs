@@ -5,7 +5,7 @@ use std::fmt::Display;
 
 use binlog_cli::error_text;
 use binlog_monitor::page::Tone;
-use binlog_reparo::{RowCounts, Summary};
+use binlog_recovery::{RowCounts, Summary};
 use binlog_types::{GapReason, SourceGap, Ts};
 use maud::{Markup, Render, html};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use binlog_reparo::{Activity, RowCounts};
+use binlog_recovery::{Activity, RowCounts};
 
 /// Fewer rows are no peak.
 pub(crate) const MIN_ROWS: u64 = 20;

@@ -8,6 +8,7 @@ use std::process::ExitCode;
 use anyhow::Context as _;
 use binlog_cli::tls::Handshake;
 use binlog_cli::{LogTo, catch_signals, error_text, init_terminal_logging};
+use binlog_recovery::Masks;
 use binlog_types::{ClockHandle, SystemClock, Ts};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -66,7 +67,8 @@ async fn serve(settings: Settings, clock: ClockHandle) -> anyhow::Result<()> {
         std::io::stdout(),
         "Open the console. This address works once:\n  http://{shown}/?token={token}"
     )?;
-    let router = router(Console::new(settings, clock), access);
+    let masks = Masks::parse(&settings.log.mask, &settings.log.rename)?;
+    let router = router(Console::new(settings, masks, clock), access);
     tokio::select! {
         () = binlog_cli::serve_http(listener, Handshake::default(), router, CancellationToken::new()) => {}
         _ = signal => {}

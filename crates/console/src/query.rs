@@ -8,7 +8,7 @@ use anyhow::Context as _;
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use binlog_monitor::page::Page;
-use binlog_reparo::with_progress;
+use binlog_recovery::with_progress;
 use maud::{Markup, PreEscaped, html};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
@@ -115,7 +115,8 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn queries_wait_for_each_other_and_stop_when_the_browser_leaves() {
         let settings = Settings::load(vec!["-from-store=a".into()], |_| None, Ts::MAX).unwrap();
-        let console = Arc::new(Console::new(settings, SystemClock::handle()));
+        let console =
+            Arc::new(Console::new(settings, binlog_recovery::Masks::default(), SystemClock::handle()));
         let endless = || respond(Arc::clone(&console), "", &html! {}, async |_| std::future::pending().await);
         let mut browsers = Vec::new();
         for _ in 0..MAX_QUERIES {

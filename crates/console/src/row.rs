@@ -7,7 +7,7 @@ use axum::extract::{Query, State};
 use axum::response::Response;
 use binlog_catalog::Event;
 use binlog_monitor::page::Tone;
-use binlog_reparo::deletes_rows;
+use binlog_recovery::{Subcommand, deletes_rows};
 use maud::{Markup, html};
 
 use crate::changes::{self, Change};
@@ -50,7 +50,7 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     let (mut last, mut seen) = (VecDeque::new(), 0);
     // The first DROP or TRUNCATE after the last change.
     let mut later_ddl = None;
-    let command = Command::new(console, "look", &limited);
+    let command = Command::new(console, &limited)?;
     let each = |event: &Event| {
         let txn = match event {
             Event::Transaction(txn) => txn,
@@ -102,7 +102,7 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
         } @else {
             p.dim { "No change of this row from " (text::range(range)) "." }
         }
-        (same_in_terminal(&command))
+        (same_in_terminal(command.for_shell(&Subcommand::Look)))
     })
 }
 

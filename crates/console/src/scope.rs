@@ -1,7 +1,11 @@
 //! What a page is about. Its address has these values, under the names of reparo's flags.
 
 use anyhow::anyhow;
-use binlog_reparo::{Flags, TransactionId};
+use binlog_range::BoundsSettings;
+use binlog_recovery::{
+    Request, TableRequest, TransactionId, UndoOptions, UndoRequest, parse_condition, parse_seen_tso,
+    parse_transactions,
+};
 use binlog_types::{CommitTs, Range, RecordId, StartTs, Ts, local_time, output_zone, parse_ts, with_date};
 use serde::Deserialize;
 use url::form_urlencoded::Serializer;
@@ -132,42 +136,58 @@ impl Scope {
         if query.is_empty() { path.to_owned() } else { format!("{path}?{query}") }
     }
 
-    /// The same with times that have their date and zone, so that they mean the same later and elsewhere.
-    pub(crate) fn with_exact_times(&self, now: Ts) -> Self {
-        let [start, stop, before] = [&self.start, &self.stop, &self.before]
-            .map(|text| moment(text, now).ok().flatten().map_or_else(|| text.clone(), exact_time));
-        Scope { start, stop, before, ..self.clone() }
-    }
-
-    /// The values as arguments of reparo.
-    pub(crate) fn arguments(&self) -> Vec<String> {
-        let with_value = self.texts().flat_map(|(name, text)| [format!("-{name}"), text.to_owned()]);
-        with_value.chain(self.switches().map(|name| format!("-{name}"))).collect()
-    }
-
-    /// Adds the values to `flags`.
-    pub(crate) fn flags(&self, flags: Flags) -> anyhow::Result<Flags> {
-        let text = |text: &str| text.trim().to_owned();
+    /// Reads the values as a request.
+    pub(crate) fn request(&self, now: Ts) -> anyhow::Result<Request> {
         let seen_tso = match self.seen_tso.trim() {
             "" => 0,
             tso => tso
-                .parse()
+                .parse::<i64>()
                 .map_err(|_| anyhow!("invalid value {tso:?} for flag -seen-tso: not an integer"))?,
         };
-        Ok(Flags {
-            table: binlog_cli::split_list(self.table.trim()),
-            key: text(&self.key),
-            condition: text(&self.condition),
-            txn: text(&self.txn),
-            start: text(&self.start),
-            stop: text(&self.stop),
-            before: text(&self.before),
-            seen_tso,
-            overwrite: self.overwrite,
-            leave_conflicts: self.leave_conflicts,
-            allow_gaps: self.allow_gaps || flags.allow_gaps,
-            ..flags
-        })
+        let mut request = self.lenient_request(now);
+        request.transactions = parse_transactions(&self.txn)?;
+        request.condition = parse_condition(self.condition.trim())?;
+        request.undo.conflicts_through = parse_seen_tso(seen_tso)?;
+        Ok(request)
+    }
+
+    /// Like [`Scope::request`], but without `seen_tso`, and without values that cannot be read.
+    pub(crate) fn lenient_request(&self, now: Ts) -> Request {
+        let mut options = UndoOptions::default();
+        options.by_column = self.by_column == Some(true);
+        options.with_dependents = self.with_dependents;
+        let key = self.key.trim();
+        Request {
+            tables: TableRequest {
+                tables: binlog_cli::split_list(self.table.trim()),
+                ..TableRequest::default()
+            },
+            bounds: BoundsSettings {
+                start_datetime: exact_bound(&self.start, now),
+                stop_datetime: exact_bound(&self.stop, now),
+                before: exact_bound(&self.before, now),
+                ..BoundsSettings::default()
+            },
+            allow_gaps: self.allow_gaps,
+            transactions: parse_transactions(&self.txn).unwrap_or_default(),
+            condition: parse_condition(self.condition.trim()).unwrap_or_default(),
+            key: (!key.is_empty()).then(|| key.to_owned()),
+            undo: UndoRequest {
+                options,
+                overwrite_conflicts: self.overwrite,
+                skip_conflicts: self.leave_conflicts,
+                ..UndoRequest::default()
+            },
+        }
+    }
+}
+
+/// Gives a time its date and zone, so that it means the same later and elsewhere. Any other text
+/// stays, such as `latest`.
+fn exact_bound(text: &str, now: Ts) -> String {
+    match moment(text, now) {
+        Ok(Some(ts)) => exact_time(ts),
+        _ => text.trim().to_owned(),
     }
 }
 
@@ -207,19 +227,31 @@ fn table_pattern(name: &str) -> String {
 mod tests {
     use std::ffi::OsString;
 
+    use binlog_recovery::{Subcommand, Target, shell_command};
     use binlog_reparo::{Command, Task};
 
     use super::*;
+    use crate::settings::Settings;
 
     const NOW: Ts = Ts::compose(1_795_000_000_000, 0);
 
+    fn console_settings() -> Settings {
+        Settings::load(vec!["-from-store=/a".into()], |_| None, NOW).unwrap()
+    }
+
+    /// What reparo would run if the user pasted the shown command into a shell.
+    fn pasted(subcommand: &Subcommand, scope: &Scope) -> Task {
+        let shown = shell_command(subcommand, &scope.request(NOW).unwrap(), &console_settings().common_flags);
+        let script = format!(r"printf '%s\n' {shown}");
+        let output = std::process::Command::new("sh").arg("-c").arg(script).output().unwrap();
+        let words = String::from_utf8(output.stdout).unwrap();
+        let (command, arguments) = Command::split(words.lines().skip(1).map(OsString::from));
+        Task::load(command, arguments, |_| None, NOW).unwrap().0
+    }
+
     fn range_settings(scope: &Scope) -> binlog_range::RangeSettings {
-        let arguments = ["-from-store=a".to_owned()]
-            .into_iter()
-            .chain(scope.with_exact_times(NOW).arguments())
-            .map(OsString::from);
-        match Task::load(Command::Look, arguments, |_| None, NOW) {
-            Ok((Task::Look(settings), _)) => settings.range,
+        match pasted(&Subcommand::Look, scope) {
+            Task::Look(settings) => settings.range,
             other => panic!("{other:?}"),
         }
     }
@@ -242,15 +274,19 @@ mod tests {
             allow_gaps: true,
             offset: 0,
         };
+        let Settings { source, memory, .. } = console_settings();
+        let request = scope.request(NOW).unwrap();
+        let range = request.range_settings(&source).unwrap();
+        let run = Task::Undo(Box::new(request.undo_settings(range, memory)));
+        let shown = pasted(&Subcommand::Undo(Target::Stdout), &scope);
+        assert_eq!(format!("{run:?}"), format!("{shown:?}"));
+
         let row = Scope { key: "5".into(), stop: "12:30".into(), ..Scope::default().of_table("shop.orders") };
-        for (command, scope) in [(Command::Undo, scope), (Command::Look, row)] {
-            let scope = scope.with_exact_times(NOW);
-            let words = ["-from-store=a".to_owned()].into_iter().chain(scope.arguments()).map(OsString::from);
-            let (shown, _) = Task::load(command, words, |_| None, NOW).unwrap();
-            let flags = scope.flags(Flags { from_store: vec!["a".into()], ..Flags::default() }).unwrap();
-            let run = Task::from_flags(command, flags, &|_| None, NOW).unwrap();
-            assert_eq!(format!("{run:?}"), format!("{shown:?}"));
-        }
+        let request = row.request(NOW).unwrap();
+        let range = request.range_settings(&source).unwrap();
+        let run = Task::Look(request.look_settings(range).unwrap());
+        let shown = pasted(&Subcommand::Look, &row);
+        assert_eq!(format!("{run:?}"), format!("{shown:?}"));
     }
 
     #[test]

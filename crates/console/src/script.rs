@@ -10,9 +10,8 @@ use axum::extract::{Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use binlog_cli::error_text;
+use binlog_recovery::{UndoPlan, UndoReport, write_undo_script};
 use binlog_render::hex;
-use binlog_reparo::{UndoPlan, UndoReport, write_undo_script};
-use binlog_types::hides_values;
 use sha2::{Digest as _, Sha256};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
@@ -30,7 +29,7 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Plans the undo of what `scope` selects.
 pub(crate) async fn plan(console: &Console, scope: &Scope) -> anyhow::Result<UndoPlan> {
-    Command::new(console, "undo", scope).plan_undo().await
+    Command::new(console, scope)?.plan_undo().await
 }
 
 /// Each script has its own name. A browser renames a second file with the same name, and the page's command would then apply
@@ -45,7 +44,7 @@ pub(crate) async fn download(State(console): State<Arc<Console>>, Query(scope): 
     let refuse = |status: StatusCode, error| {
         (status, console.page("Take it back").respond(&failure(&error))).into_response()
     };
-    if hides_values() {
+    if console.has_masks() {
         return refuse(
             StatusCode::FORBIDDEN,
             anyhow!("this console hides values (-mask), so it writes no SQL"),

@@ -5,9 +5,11 @@ use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
 use binlog_cli::{EarlyExit, Flag, Group, HostPort, Program};
-use binlog_range::Source;
-use binlog_reparo::{Command, Flags, LogSettings, WindowSettings, source_arguments};
+use binlog_range::{FileDecoding, RangeSettings, Source};
+use binlog_recovery::{CommonFlags, MemoryLimits, RequestSource};
+use binlog_reparo::{Command, Flags, LogSettings, WindowSettings};
 use binlog_types::{ByteSize, Ts};
+use jiff::tz::TimeZone;
 use serde::Deserialize;
 use toml::Value;
 
@@ -60,10 +62,12 @@ pub(crate) struct Settings {
     pub(crate) window: WindowSettings,
     /// The log, the time zone and the masks.
     pub(crate) log: LogSettings,
-    /// The flags that every command gets.
-    pub(crate) flags: Flags,
-    /// The same for the commands that the pages show, without `-memory`.
-    pub(crate) arguments: Vec<String>,
+    /// Where the pages read binlogs.
+    pub(crate) source: RequestSource,
+    /// The memory for the rows of one undo.
+    pub(crate) memory: MemoryLimits,
+    /// The flags that all commands on the pages have.
+    pub(crate) common_flags: CommonFlags,
 }
 
 impl Settings {
@@ -82,43 +86,42 @@ impl Settings {
     }
 
     fn from_values(values: &Value, now: Ts) -> anyhow::Result<Self> {
-        let ((flags, _), log) = (Flags::of_window(values)?, LogSettings::deserialize(values.clone())?);
+        let (flags, _) = Flags::of_window(values)?;
+        let log = LogSettings::deserialize(values.clone())?;
         let addr = values.get("addr").and_then(Value::as_str).unwrap_or_default();
         let Some(address) = HostPort::parse(addr).filter(|address| !address.host.is_empty()) else {
             anyhow::bail!("-addr {addr}: write HOST:PORT, for example 127.0.0.1:8260");
         };
-        if let Err(error) = flags.memory.parse::<ByteSize>() {
-            anyhow::bail!("-memory: {error}");
-        }
+        let max_bytes = match flags.memory.parse::<ByteSize>() {
+            Ok(size) => usize::try_from(size.0).unwrap_or(usize::MAX),
+            Err(error) => anyhow::bail!("-memory: {error}"),
+        };
         let mut window = WindowSettings::from_values(values, now)?;
+        let source = source_for_pages(window.range.clone());
+        let memory = MemoryLimits { max_bytes, temp_dir: window.range.spool_dir.clone() };
         make_paths_absolute(&mut window);
 
-        let mut arguments = source_arguments(&window.range);
+        let mut arguments: Vec<String> = Vec::new();
         if !flags.temp_dir.as_os_str().is_empty() {
             arguments.extend(["-temp-dir".to_owned(), absolute(&flags.temp_dir).display().to_string()]);
         }
         if window.range.unknown_ddl != Default::default() {
-            arguments.extend(["-unknown-ddl".to_owned(), flags.unknown_ddl.clone()]);
+            arguments.extend(["-unknown-ddl".to_owned(), flags.unknown_ddl]);
         }
         if window.range.allow_gaps {
             arguments.push("-allow-gaps".to_owned());
         }
-        // The configuration file may also have a range and a destination, for reparo.
-        let Flags { from, from_pump, pd_urls, cluster_dir, from_store, data_dir, security, .. } = flags;
-        let Flags { temp_dir, unknown_ddl, allow_gaps, memory, .. } = flags;
-        let source = Flags {
-            from,
-            from_pump,
-            pd_urls,
-            cluster_dir,
-            from_store,
-            data_dir,
-            security,
-            ..Flags::default()
-        };
-        let flags = Flags { temp_dir, unknown_ddl, allow_gaps, memory, ..source };
-        Ok(Settings { address, window, log, flags, arguments })
+        let common_flags = CommonFlags::of_console(&window.range, &arguments, &log.mask);
+        Ok(Settings { address, window, log, source, memory, common_flags })
     }
+}
+
+fn source_for_pages(mut range: RangeSettings) -> RequestSource {
+    // The configuration file may name a destination for reparo, which needs another decoding.
+    if let Source::Files { decoding, .. } = &mut range.source {
+        *decoding = FileDecoding::default();
+    }
+    RequestSource { range, time_zone: TimeZone::system(), is_for_text: true }
 }
 
 /// So the commands on the pages work in every directory.

@@ -7,7 +7,7 @@ use anyhow::ensure;
 use axum::extract::{Query, State};
 use axum::response::Response;
 use binlog_catalog::Event;
-use binlog_reparo::RowCounts;
+use binlog_recovery::{RowCounts, Subcommand};
 use maud::{Markup, html};
 
 use crate::changes::{self, Change};
@@ -28,7 +28,7 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     ensure!(!scope.txn.trim().is_empty(), "choose a transaction on the page When");
     let (mut shown, mut seen, mut tables) = (Vec::new(), 0, BTreeMap::<String, RowCounts>::new());
     let end = scope.offset.saturating_add(PER_PAGE);
-    let command = Command::new(console, "look", scope);
+    let command = Command::new(console, scope)?;
     let each = |event: &Event| {
         let Event::Transaction(txn) = event else { return true };
         for change in &txn.changes {
@@ -65,6 +65,6 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
         } @else {
             p.dim { "The binlogs have no such rows." }
         }
-        (same_in_terminal(&command))
+        (same_in_terminal(command.for_shell(&Subcommand::Look)))
     })
 }

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::{Query, State};
 use axum::response::Response;
 use binlog_catalog::Event;
-use binlog_reparo::RowCounts;
+use binlog_recovery::{Histogram, RowCounts, Subcommand};
 use binlog_types::{CommitTs, Range, RecordId};
 use maud::{Markup, html};
 
@@ -44,7 +45,7 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     let extent = Extent::read(console).await?;
     let (range, limited) = extent.limit(console, scope)?;
     let (mut entries, mut next) = (BTreeMap::new(), None);
-    let command = Command::new(console, "look", &limited);
+    let command = Command::new(console, &limited)?;
     let each = |event: &Event| {
         // The next page starts at a commit_ts, so this one ends only between two.
         let is_new =
@@ -62,8 +63,8 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     let without_condition = Scope { condition: String::new(), ..scope.within(range) };
     let mut largest = Vec::new();
     if next.is_some() && scope.condition.trim().is_empty() && scope.offset == 0 {
-        let activity = Command::new(console, "activity", &limited).by("1d", when::TOP);
-        largest = activity.activity().await?.largest_transactions;
+        let by_day = Histogram { interval: Duration::from_secs(86_400), top: when::TOP };
+        largest = command.activity(by_day).await?.largest_transactions;
         largest.retain(|transaction| transaction.rows >= LARGE_ROWS);
     }
     let later = |next: CommitTs| {
@@ -99,7 +100,7 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
         @if let Some(next) = next {
             p.actions { a.button href=(later(next).href("/transactions")) data-key="ArrowRight" { "Later transactions" } }
         }
-        (same_in_terminal(&command))
+        (same_in_terminal(command.for_shell(&Subcommand::Look)))
     })
 }
 

@@ -6,8 +6,10 @@ use axum::extract::{Query, State};
 use axum::response::{IntoResponse as _, Redirect, Response};
 use binlog_cli::error_text;
 use binlog_monitor::page::Tone;
-use binlog_reparo::{Conflict, TransactionId, UndoPlan, UndoReport, advice_for_losses, write_undo_script};
-use binlog_types::{RecordId, hides_values};
+use binlog_recovery::{
+    Conflict, Subcommand, Target, TransactionId, UndoPlan, UndoReport, advice_for_losses, write_undo_script,
+};
+use binlog_types::RecordId;
 use maud::{Markup, html};
 
 use crate::command::Command;
@@ -96,8 +98,8 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
         (method(&report, &scope))
         @if report.conflict_count > 0 { (conflicts(&report, &scope)) }
         (dependents(&report, &scope))
-        @if report.changed_rows() > 0 { (ways(console, &report, &scope)) }
-        @if report.changed_rows() > 0 && !hides_values() { (preview(&mut plan)?) }
+        @if report.changed_rows() > 0 { (ways(console, &report, &scope)?) }
+        @if report.changed_rows() > 0 && !console.has_masks() { (preview(&mut plan)?) }
     })
 }
 
@@ -237,18 +239,20 @@ fn conflicts(report: &UndoReport, scope: &Scope) -> Markup {
 }
 
 /// The ways to run the undo.
-fn ways(console: &Console, report: &UndoReport, scope: &Scope) -> Markup {
+fn ways(console: &Console, report: &UndoReport, scope: &Scope) -> anyhow::Result<Markup> {
     let download = seen(report, scope);
     let file = script::file_name(report, &download);
-    let (write, apply) = (Command::new(console, "undo", &download), Command::new(console, "undo", scope));
-    let conflicts: &[&str] =
-        if report.conflict_count > 0 && !scope.leave_conflicts { &["-leave-conflicts"] } else { &[] };
-    html! {
+    let into_file = Subcommand::Undo(Target::Redirect(file.clone()));
+    let write = Command::new(console, &download)?.for_shell(&into_file);
+    let leave_conflicts = scope.leave_conflicts || report.conflict_count > 0;
+    let into_database = Subcommand::Undo(Target::Database("mysql://USER@HOST:4000".to_owned()));
+    let apply = Command::new(console, &Scope { leave_conflicts, ..scope.clone() })?.for_shell(&into_database);
+    Ok(html! {
         h2 { "Run it " span.dim.aside { "This page changes nothing." } }
         div.cards {
             div.card {
                 h3 { "As a script" }
-                @if hides_values() {
+                @if console.has_masks() {
                     p { "This console hides values (" code { "-mask" } "), so it writes no SQL." }
                 } @else {
                     p { a #download.button.main href=(download.href("/undo.sql")) { "Download " (file) } }
@@ -263,12 +267,12 @@ fn ways(console: &Console, report: &UndoReport, scope: &Scope) -> Markup {
             }
             div.card #commands {
                 h3 { "With reparo" }
-                @if !hides_values() { p { "Write the same script:" } (parts::command(format!("{write} > {file}"))) }
+                @if !console.has_masks() { p { "Write the same script:" } (parts::command(write)) }
                 p { "Change the database directly:" }
-                (parts::command(apply.with(conflicts).with(&["-into", "mysql://USER@HOST:4000"])))
+                (parts::command(apply))
             }
         }
-    }
+    })
 }
 
 fn preview(plan: &mut UndoPlan) -> anyhow::Result<Markup> {

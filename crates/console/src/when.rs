@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::{Query, State};
 use axum::response::Response;
-use binlog_reparo::Activity;
+use binlog_recovery::{Activity, Histogram, Subcommand};
 use binlog_types::{CommitTs, Range, Ts};
 use maud::{Markup, html};
 
@@ -17,7 +17,7 @@ use crate::scope::Scope;
 use crate::{findings, heat_map, peaks, query, text};
 
 /// How many of the largest transactions to find. The pumps read two blocks for each.
-pub(crate) const TOP: i64 = 4;
+pub(crate) const TOP: usize = 4;
 
 pub(crate) async fn page(State(console): State<Arc<Console>>, Query(scope): Query<Scope>) -> Response {
     let top = html! {
@@ -36,9 +36,9 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     let extent = Extent::read(console).await?;
     let (range, limited) = extent.limit(console, scope)?;
     let axis = Axis::new(range);
-    let interval = format!("{}s", axis.interval.as_secs());
-    let command = Command::new(console, "activity", &limited).by(&interval, TOP);
-    let activity = command.activity().await?;
+    let histogram = Histogram { interval: axis.interval, top: TOP };
+    let command = Command::of_range(console, &limited);
+    let activity = command.activity(histogram).await?;
     let (peaks, counts) = (peaks::find(&activity), activity.summary.counts);
     Ok(html! {
         (extent.warning(range)) (remarks(&activity.summary))
@@ -55,7 +55,7 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
             a.button href=(scope.within(range).href("/transactions")) { "All transactions of this range" }
             span.dim.keys { kbd { "+" } kbd { "-" } " zoom " kbd { "←" } kbd { "→" } " move, or go from cell to cell " kbd { "0" } " all" }
         }
-        (same_in_terminal(&command))
+        (same_in_terminal(command.for_shell(&Subcommand::Activity(Some(histogram)))))
     })
 }
 

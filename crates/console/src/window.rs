@@ -6,7 +6,7 @@ use std::time::Duration;
 use axum::extract::State;
 use axum::response::Response;
 use binlog_monitor::page::Tone;
-use binlog_reparo::{BackupWindow, Window};
+use binlog_recovery::{BackupWindow, Subcommand, Window};
 use binlog_types::{CommitTs, Range, SourceGap};
 use maud::{Markup, html};
 
@@ -24,13 +24,11 @@ pub(crate) async fn page(State(console): State<Arc<Console>>) -> Response {
 
 async fn answer(console: &Console) -> anyhow::Result<Markup> {
     let settings = &console.settings.window;
-    let window = Box::pin(binlog_reparo::window(settings)).await?;
-    let mut command = Command::new(console, "window", &Scope::default());
-    for path in &settings.backups {
-        command = command.with(&["-full-backup", &path.to_string_lossy()]);
-    }
+    let window = Box::pin(binlog_recovery::window(&settings.range, &settings.backups)).await?;
+    let subcommand = Subcommand::Window(settings.backups.clone());
+    let command = Command::of_range(console, &Scope::default()).for_shell(&subcommand);
     let beginning = Extent::of(console, &window).await?.range.after;
-    Ok(html! { (report(&window, beginning)) (same_in_terminal(&command)) })
+    Ok(html! { (report(&window, beginning)) (same_in_terminal(command)) })
 }
 
 /// `beginning` is where the binlogs begin. Not every source tells that.

@@ -16,6 +16,9 @@
 //! - [`prove`]: compare a destination with the binlogs.
 //! - [`window`]: what can be restored.
 //! - [`drill`]: rehearse a restore.
+//!
+//! Reparo and the console make their settings from a [`Request`]. [`shell_command`] writes one for a
+//! shell.
 
 mod advice;
 mod bookkeeping;
@@ -26,12 +29,14 @@ mod error;
 mod fuzz;
 mod output;
 mod reading;
+mod request;
 mod selection;
 
+pub use advice::common_flags::{CommonFlags, source_arguments};
 pub use advice::flashback::advice_for_losses;
 pub use advice::flashback::announce_flashback;
 pub use advice::loss::Loss;
-pub use advice::shell::source_arguments;
+pub use advice::shell::{Subcommand, Target, shell_command};
 pub use binlog_changes::MemoryLimits;
 pub use bookkeeping::action_log::ActionLog;
 pub use bookkeeping::action_log::{ActionsSettings, actions};
@@ -66,6 +71,9 @@ pub use output::text::open as open_output;
 pub use reading::counts::{Counts, RowCounts};
 pub use reading::progress_bar::with_progress;
 pub use reading::summary::Summary;
+pub use request::settings::{RequestSource, require_keys};
+pub use request::tables::TableRequest;
+pub use request::{Histogram, Request, UndoRequest, parse_condition, parse_seen_tso, parse_transactions};
 pub use selection::condition::{BoundCondition, Condition, ConditionError};
 pub use selection::transaction_id::TransactionId;
 pub use selection::undo_options::UndoOptions;

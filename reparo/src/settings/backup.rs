@@ -3,16 +3,16 @@
 use binlog_bucket::Location;
 use binlog_recovery::{BackupSettings, Error};
 
+use super::invocation::{Invocation, positive};
 use super::output::Env;
-use super::request::{Request, positive};
 use super::values::invalid;
 
 /// Turns the flags into settings.
 ///
 /// # Errors
 /// [`Error::Config`] if `-live` or `-out` is missing.
-pub(super) fn settings(request: &Request, env: Env) -> Result<BackupSettings, Error> {
-    let Request { flags, output, .. } = request;
+pub(super) fn settings(invocation: &Invocation, env: Env) -> Result<BackupSettings, Error> {
+    let Invocation { flags, output, .. } = invocation;
     let live = output.live_server(&flags.live, env)?;
     if !output.has_path() {
         return invalid("backup needs a new directory: -out DIR");
@@ -22,8 +22,8 @@ pub(super) fn settings(request: &Request, env: Env) -> Result<BackupSettings, Er
     };
     Ok(BackupSettings {
         live,
-        range: request.range_with_optional_source()?,
-        tables_text: match flags.describe_tables().trim_start_matches(", ") {
+        range: invocation.range_with_optional_source()?,
+        tables_text: match flags.tables().describe().trim_start_matches(", ") {
             "" => "all databases".to_owned(),
             selected => selected.to_owned(),
         },

@@ -4,22 +4,22 @@ use binlog_database::Destination;
 use binlog_recovery::{DrillSettings, Error};
 use binlog_types::{Ts, parse_retention};
 
+use super::invocation::{Invocation, positive};
 use super::output::Env;
-use super::request::{Request, positive};
 use super::values::invalid;
 
 /// The length of the range, if the user gives neither a length nor a start.
 const DEFAULT_LENGTH: &str = "3h";
 
-pub(super) fn settings(request: &Request, env: Env, now: Ts) -> Result<DrillSettings, Error> {
-    let Request { flags, bounds, output, .. } = request;
+pub(super) fn settings(invocation: &Invocation, env: Env, now: Ts) -> Result<DrillSettings, Error> {
+    let Invocation { flags, bounds, output, .. } = invocation;
     let server = output.database(env)?;
     if bounds.has_start() && !flags.last.is_empty() {
         return invalid("-last and -start, -after-tso or -full-backup all set the start: give one of them");
     }
     let last = if flags.last.is_empty() { DEFAULT_LENGTH } else { &flags.last };
     let length = parse_retention(last).map_err(|error| Error::Config(format!("-last: {error}")))?;
-    let backup = request.backup_to_load(false);
+    let backup = invocation.backup_to_load(false);
     if matches!(server, Some(Destination::Sqlite(_))) {
         return invalid("drill makes a temporary SQLite file by itself: leave out -into, or name a server");
     }
@@ -27,11 +27,11 @@ pub(super) fn settings(request: &Request, env: Env, now: Ts) -> Result<DrillSett
         return invalid("drill loads a full backup only into a server: add -into mysql://USER@HOST:PORT");
     }
     Ok(DrillSettings {
-        range: request.range_with_keys("drill")?,
+        range: invocation.range_with_keys("drill")?,
         length: (!bounds.has_start()).then_some(length),
         backup,
         server,
-        memory: request.memory()?,
+        memory: invocation.memory()?,
         workers: positive(flags.worker_count).unwrap_or(1),
         metrics_path: flags.metrics.clone(),
         now,

@@ -1,15 +1,17 @@
 //! Turns the command line into the settings of one command.
 //!
-//! [`Flags`](crate::Flags) has what the user wrote. A `Request` has what all commands take from it: where to read (`origin`), which
+//! [`Flags`](crate::Flags) has what the user wrote. An `Invocation` has what all commands take from it: where to read (`origin`), which
 //! range and tables, and where to write (`output`). Each command adds its own flags to that.
+//!
+//! The flags that select changes become a [`binlog_recovery::Request`], as the console's pages do.
 
 mod backup;
 mod drill;
+mod invocation;
 mod log;
 mod origin;
 mod output;
 mod reports;
-mod request;
 mod restore;
 mod selection;
 mod table_copy;

@@ -1,72 +1,56 @@
 //! The settings of the commands that only show something.
 
 use binlog_recovery::{
-    ActionsSettings, ActivitySettings, DiffSettings, Error, FollowedKey, LookSettings, ProveSettings,
+    ActionsSettings, ActivitySettings, DiffSettings, Error, Histogram, LookSettings, ProveSettings,
     parse_interval,
 };
 
+use super::invocation::{Invocation, positive};
 use super::output::{Env, Kind};
-use super::request::{Request, positive};
 use super::values::invalid;
 
-pub(super) fn look(request: &Request, env: Env) -> Result<LookSettings, Error> {
-    let Request { flags, output, .. } = request;
+pub(super) fn look(invocation: &Invocation, env: Env) -> Result<LookSettings, Error> {
+    let Invocation { flags, output, .. } = invocation;
     let format = output.change_format(env)?;
-    let settings = LookSettings {
-        range: request.range()?,
-        format,
-        output_path: output.path.clone(),
-        transactions: flags.transactions()?,
-        condition: flags.condition()?,
-        key: (!flags.key.is_empty()).then(|| FollowedKey::parse(&flags.key)),
-        limit: match u64::try_from(flags.limit) {
-            Ok(0) => u64::MAX,
-            Ok(limit) => limit,
-            Err(_) => return invalid("-limit must not be negative"),
-        },
+    let range = invocation.range()?;
+    let request = invocation.request()?;
+    let limit = match u64::try_from(flags.limit) {
+        Ok(0) => u64::MAX,
+        Ok(limit) => limit,
+        Err(_) => return invalid("-limit must not be negative"),
     };
-    if let Some(key) = &settings.key {
-        if !flags.names_tables() {
-            return invalid("-key needs -table=DB.TABLE, the table of the row");
-        }
-        if settings.range.source.is_files() && !key.has_names() {
-            return invalid(
-                "binlog files do not tell which columns are a table's key: name them, for example -key=id=5 or -key=a=1,b=x",
-            );
-        }
-    }
-    Ok(settings)
+    Ok(LookSettings { format, output_path: output.path.clone(), limit, ..request.look_settings(range)? })
 }
 
-pub(super) fn activity(request: &Request) -> Result<ActivitySettings, Error> {
-    let flags = &request.flags;
+pub(super) fn activity(invocation: &Invocation) -> Result<ActivitySettings, Error> {
+    let flags = &invocation.flags;
+    let range = invocation.range()?;
+    let histogram = Histogram { interval: parse_interval(&flags.by)?, top: positive(flags.top).unwrap_or(1) };
     Ok(ActivitySettings {
-        range: request.range()?,
-        interval: parse_interval(&flags.by)?,
-        top: positive(flags.top).unwrap_or(1),
         csv_path: flags.csv.clone(),
         svg_path: flags.svg.clone(),
+        ..histogram.settings(range)
     })
 }
 
-pub(super) fn diff(request: &Request, env: Env) -> Result<DiffSettings, Error> {
+pub(super) fn diff(invocation: &Invocation, env: Env) -> Result<DiffSettings, Error> {
     Ok(DiffSettings {
-        range: request.range_with_keys("diff")?,
-        format: request.output.change_format(env)?,
-        output_path: request.output.path.clone(),
-        memory: request.memory()?,
+        range: invocation.range_with_keys("diff")?,
+        format: invocation.output.change_format(env)?,
+        output_path: invocation.output.path.clone(),
+        memory: invocation.memory()?,
     })
 }
 
-pub(super) fn check(request: &Request, env: Env) -> Result<ProveSettings, Error> {
-    let (range, output) = (request.range()?, &request.output);
+pub(super) fn check(invocation: &Invocation, env: Env) -> Result<ProveSettings, Error> {
+    let (range, output) = (invocation.range()?, &invocation.output);
     let destination = output.database(env)?;
     match output.kind {
         Kind::Text if output.has_path() => invalid(
             "-dest-path has no effect here: check writes to stdout, or to the file of -out. To compare an SQLite file, write -into sqlite:FILE",
         ),
         Kind::Text | Kind::MySql | Kind::Sqlite => {
-            Ok(ProveSettings { range, destination, memory: request.memory()? })
+            Ok(ProveSettings { range, destination, memory: invocation.memory()? })
         }
         _ => invalid(
             "check compares only databases (-into mysql://… or sqlite:FILE). Without -into, it prints counts and digests",
@@ -74,8 +58,8 @@ pub(super) fn check(request: &Request, env: Env) -> Result<ProveSettings, Error>
     }
 }
 
-pub(super) fn actions(request: &Request, env: Env) -> Result<ActionsSettings, Error> {
-    match request.output.database(env)? {
+pub(super) fn actions(invocation: &Invocation, env: Env) -> Result<ActionsSettings, Error> {
+    match invocation.output.database(env)? {
         Some(database) => Ok(ActionsSettings { database }),
         None => invalid(
             "say whose action log to show: -into mysql://USER@HOST:PORT or sqlite:FILE. `binlogctl actions` shows that of the cluster",

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use binlog_formats::backup::DumpForm;
 use binlog_recovery::{DestinationSettings, Error, RestoreSettings, UndoOptions};
 
+use super::invocation::{Invocation, bytes};
 use super::output::Env;
-use super::request::{Request, bytes};
 use super::values::invalid;
 use crate::flags::{AUTO, Flags};
 
-pub(super) fn settings(request: &Request, env: Env) -> Result<RestoreSettings, Error> {
-    let Request { flags, bounds, output, .. } = request;
+pub(super) fn settings(invocation: &Invocation, env: Env) -> Result<RestoreSettings, Error> {
+    let Invocation { flags, bounds, output, .. } = invocation;
     let has_backup = !bounds.full_backup.as_os_str().is_empty();
     let start_flags = [
         flags.continue_last,
@@ -38,9 +38,9 @@ pub(super) fn settings(request: &Request, env: Env) -> Result<RestoreSettings, E
     if flags.continue_last && is_text {
         return Err(Error::ContinueNeedsDatabase);
     }
-    let (workers, batch_rows) = request.workers_and_batch_rows()?;
+    let (workers, batch_rows) = invocation.workers_and_batch_rows()?;
     Ok(RestoreSettings {
-        range: request.range()?,
+        range: invocation.range()?,
         destination,
         has_stop: bounds.has_stop(),
         continue_last: flags.continue_last,
@@ -52,10 +52,10 @@ pub(super) fn settings(request: &Request, env: Env) -> Result<RestoreSettings, E
         is_newly_loaded: false,
         old_collations: flags.old_collations,
         replay: flags.replay,
-        memory: request.memory()?,
+        memory: invocation.memory()?,
         workers,
         batch_rows,
-        tables_text: flags.describe_tables(),
+        tables_text: flags.tables().describe(),
     })
 }
 

@@ -4,18 +4,18 @@ use binlog_database::Destination;
 use binlog_range::RequiredNames;
 use binlog_recovery::{DestinationSettings, Error, TableCopySettings};
 
+use super::invocation::Invocation;
 use super::output::{Env, Kind};
-use super::request::Request;
 use super::values::invalid;
 
 /// Turns the flags into settings.
 ///
 /// # Errors
 /// [`Error::Config`] if flags are missing or have no effect with `-live`. [`Error::NoStop`] if the moment is missing.
-pub(super) fn settings(request: &Request, env: Env) -> Result<TableCopySettings, Error> {
-    let Request { flags, output, .. } = request;
+pub(super) fn settings(invocation: &Invocation, env: Env) -> Result<TableCopySettings, Error> {
+    let Invocation { flags, output, .. } = invocation;
     let refused = [
-        (request.bounds.has_start(), "a start (-start, -full-backup, …)"),
+        (invocation.bounds.has_start(), "a start (-start, -full-backup, …)"),
         (flags.continue_last, "-continue"),
         (flags.until_next_ddl, "-until-next-ddl"),
         (flags.replay, "-replay"),
@@ -24,10 +24,10 @@ pub(super) fn settings(request: &Request, env: Env) -> Result<TableCopySettings,
     if let Some((_, flag)) = refused.into_iter().find(|(is_given, _)| *is_given) {
         return invalid(format!("-live starts with the present rows, so it does not work with {flag}"));
     }
-    if !request.bounds.has_stop() {
+    if !invocation.bounds.has_stop() {
         return Err(Error::NoStop);
     }
-    let range_settings = request.range_with_optional_source()?;
+    let range_settings = invocation.range_with_optional_source()?;
     if range_settings.source.is_files() {
         return invalid(
             "-live needs the binlogs of pumps: the binlog files of a drainer do not contain the keys of tables",
@@ -52,14 +52,14 @@ pub(super) fn settings(request: &Request, env: Env) -> Result<TableCopySettings,
             );
         }
     };
-    let (workers, batch_rows) = request.workers_and_batch_rows()?;
+    let (workers, batch_rows) = invocation.workers_and_batch_rows()?;
     Ok(TableCopySettings {
         live,
         range: range_settings,
-        tables_text: flags.describe_tables().trim_start_matches(", ").to_owned(),
+        tables_text: flags.tables().describe().trim_start_matches(", ").to_owned(),
         destination: copies_into,
         dry_run: flags.dry_run,
-        memory: request.memory()?,
+        memory: invocation.memory()?,
         workers,
         batch_rows,
     })

@@ -11,9 +11,9 @@ use binlog_recovery::{
 use binlog_types::Ts;
 use toml::Value;
 
+use super::invocation::Invocation;
 use super::log::LogSettings;
 use super::output::Env;
-use super::request::Request;
 use super::restore::{self, RunOptions};
 use super::values::{has_text, invalid, read};
 use super::window::WindowSettings;
@@ -130,39 +130,39 @@ impl Task {
             is_json_report = is_json(&std::mem::take(&mut flags.format))?;
         }
 
-        let request = &Request::new(flags, now)?;
+        let invocation = &Invocation::new(flags, now)?;
         Ok(match command {
             Command::Restore | Command::RestoreWithBackup | Command::Plan => {
-                Self::restore(command, request, env)?
+                Self::restore(command, invocation, env)?
             }
             // The key may come from the configuration file. To ignore it would read another range, in silence.
-            _ if request.flags.continue_last => return Err(Error::RestoreOnlyFlag("-continue")),
-            Command::Backup => Task::Backup(Box::new(backup::settings(request, env)?)),
-            Command::Undo => Task::Undo(Box::new(undo::settings(request, env)?)),
-            Command::Look => Task::Look(reports::look(request, env)?),
-            Command::Activity => Task::Activity(reports::activity(request)?),
-            Command::Diff => Task::Diff(reports::diff(request, env)?),
-            Command::Check => Task::Check(reports::check(request, env)?),
-            Command::Actions => Task::Actions(reports::actions(request, env)?),
-            Command::Drill => Task::Drill(Box::new(drill::settings(request, env, now)?)),
+            _ if invocation.flags.continue_last => return Err(Error::RestoreOnlyFlag("-continue")),
+            Command::Backup => Task::Backup(Box::new(backup::settings(invocation, env)?)),
+            Command::Undo => Task::Undo(Box::new(undo::settings(invocation, env)?)),
+            Command::Look => Task::Look(reports::look(invocation, env)?),
+            Command::Activity => Task::Activity(reports::activity(invocation)?),
+            Command::Diff => Task::Diff(reports::diff(invocation, env)?),
+            Command::Check => Task::Check(reports::check(invocation, env)?),
+            Command::Actions => Task::Actions(reports::actions(invocation, env)?),
+            Command::Drill => Task::Drill(Box::new(drill::settings(invocation, env, now)?)),
             Command::Window => Task::Window(WindowSettings {
-                range: request.range()?,
+                range: invocation.range()?,
                 backups: Vec::new(),
                 is_json: is_json_report,
             }),
         })
     }
 
-    fn restore(command: Command, request: &Request, env: Env) -> Result<Self, Error> {
-        let dry_run = request.flags.dry_run || command == Command::Plan;
-        if has_text(&request.flags.live) {
-            let settings = table_copy::settings(request, env)?;
+    fn restore(command: Command, invocation: &Invocation, env: Env) -> Result<Self, Error> {
+        let dry_run = invocation.flags.dry_run || command == Command::Plan;
+        if has_text(&invocation.flags.live) {
+            let settings = table_copy::settings(invocation, env)?;
             return Ok(Task::CopyTables(Box::new(TableCopySettings { dry_run, ..settings })));
         }
-        let mut settings = restore::settings(request, env)?;
+        let mut settings = restore::settings(invocation, env)?;
         // Without a command, reparo loads no backup, and only a database needs a stop.
         if command == Command::RestoreWithBackup {
-            settings.backup = request.backup_to_load(request.flags.loaded);
+            settings.backup = invocation.backup_to_load(invocation.flags.loaded);
             if !dry_run {
                 settings.check_stop()?;
             }

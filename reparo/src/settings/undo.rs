@@ -2,11 +2,10 @@
 
 use std::num::NonZeroU32;
 
-use binlog_recovery::{Error, UndoOptions, UndoSettings};
-use binlog_types::CommitTs;
+use binlog_recovery::{Error, UndoOptions, UndoRequest, UndoSettings, parse_seen_tso};
 
+use super::invocation::Invocation;
 use super::output::{Env, Kind};
-use super::request::Request;
 use super::values::invalid;
 use crate::flags::Flags;
 
@@ -14,8 +13,8 @@ use crate::flags::Flags;
 ///
 /// # Errors
 /// [`Error::Config`] if flags contradict each other, or if an undo in a database has no start, `-txn` or `-where`.
-pub(super) fn settings(request: &Request, env: Env) -> Result<UndoSettings, Error> {
-    let Request { flags, output, .. } = request;
+pub(super) fn settings(invocation: &Invocation, env: Env) -> Result<UndoSettings, Error> {
+    let Invocation { flags, output, .. } = invocation;
     let database = match output.kind {
         Kind::Text | Kind::Sql => None,
         Kind::MySql => output.database(env)?,
@@ -35,37 +34,26 @@ pub(super) fn settings(request: &Request, env: Env) -> Result<UndoSettings, Erro
             "-of-undo needs a database (-into mysql://…), as in the command that the undo printed",
         );
     }
-    let range_settings = request.range_with_keys("undo")?;
-    let mut selection_text = format!("after {}", range_settings.bounds.after);
-    if let Some(through) = range_settings.bounds.through {
-        selection_text += &format!(", through {through}");
-    }
-    selection_text += &flags.describe_tables();
-    selection_text += &flags.describe_changes();
-    if !flags.of_undo.is_empty() {
-        selection_text += &format!(", changes of the undo {}", flags.of_undo);
-    }
+    let range = invocation.range_with_keys("undo")?;
+    let mut request = invocation.request()?;
+    request.undo = UndoRequest {
+        // The settings have no place for these. The function `options` reads them for the context.
+        options: UndoOptions::default(),
+        overwrite_conflicts: flags.overwrite,
+        skip_conflicts: flags.leave_conflicts,
+        conflicts_through: parse_seen_tso(flags.seen_tso)?,
+        batch_rows: Some(batch_rows).filter(|rows| *rows > 0),
+        undo_id: Some(flags.of_undo.clone()).filter(|id| !id.is_empty()),
+    };
     let settings = UndoSettings {
-        range: range_settings,
-        transactions: flags.transactions()?,
-        condition: flags.condition()?,
         database,
         script_path: output.path.clone(),
         dry_run: flags.dry_run,
-        overwrite_conflicts: flags.overwrite,
-        skip_conflicts: flags.leave_conflicts,
-        conflicts_through: match u64::try_from(flags.seen_tso) {
-            Ok(ts) => Some(CommitTs::new(ts)).filter(|ts| ts.raw() > 0),
-            Err(_) => return invalid("-seen-tso must not be negative"),
-        },
-        batch_rows: Some(batch_rows).filter(|rows| *rows > 0),
         restart: flags.restart,
-        undo_id: Some(flags.of_undo.clone()).filter(|id| !id.is_empty()),
-        selection_text,
-        memory: request.memory()?,
+        ..request.undo_settings(range, invocation.memory()?)
     };
     let selects_all = settings.transactions.is_empty() && settings.condition.is_none();
-    if settings.database.is_some() && !request.bounds.has_start() && selects_all {
+    if settings.database.is_some() && !invocation.bounds.has_start() && selects_all {
         return invalid(
             "undo in a database needs a start (-start or -full-backup), -txn or -where. Without them, it would undo all binlogs there are. To check the \
              undo first, add -dry-run, or write it as SQL (without -into)",

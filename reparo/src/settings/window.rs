@@ -7,7 +7,7 @@ use binlog_recovery::{Error, Window};
 use binlog_types::Ts;
 use toml::Value;
 
-use super::request::Request;
+use super::invocation::Invocation;
 use super::values::{invalid, read};
 use crate::flags::Flags;
 
@@ -34,7 +34,7 @@ impl WindowSettings {
             "json" => true,
             other => return invalid(format!("-format {other}: window writes only text or json")),
         };
-        Ok(WindowSettings { range: Request::new(flags, now)?.range()?, backups, is_json })
+        Ok(WindowSettings { range: Invocation::new(flags, now)?.range()?, backups, is_json })
     }
 }
 

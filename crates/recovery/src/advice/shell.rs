@@ -1,141 +1,205 @@
-//! Builds the shell commands that reports suggest to the user.
+//! Writes a request as a command that the user can paste into a shell.
 
-use std::fmt;
-use std::path::Path;
+use std::fmt::Display;
+use std::path::PathBuf;
 
-pub(crate) use binlog_cli::shell_word as quoted;
-use binlog_range::{RangeSettings, RunningPumps, Source};
-use binlog_types::CommitTs;
+use binlog_cli::shell_word;
 
-/// The flags that name the source of a range.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct SourceFlags {
-    text: String,
-    /// Whether the source is binlog files of the original drainer.
-    pub(crate) is_files: bool,
-    /// Whether the source is TiKV. Its history is too short to rebuild a table from it.
-    pub(crate) is_tikv: bool,
+use crate::advice::common_flags::{CommonFlags, FlagOrder};
+use crate::request::{Histogram, Request};
+
+/// In a report, these flags come first, in this order.
+const REPORT_ORDER: [&str; 8] =
+    ["full-backup", "start", "before", "table", "txn", "of-undo", "into", "batch"];
+
+/// The command of reparo that runs a request.
+#[derive(Clone, Debug)]
+pub enum Subcommand {
+    /// `reparo activity`. `None`: with its default histogram.
+    Activity(Option<Histogram>),
+    /// `reparo look`.
+    Look,
+    /// `reparo restore`.
+    Restore(Target),
+    /// `reparo undo`.
+    Undo(Target),
+    /// `reparo undo`, with `COMMIT_TS` where the user must name a transaction.
+    UndoTemplate(Target),
+    /// `reparo window`, with these backups.
+    Window(Vec<PathBuf>),
 }
 
-impl fmt::Display for SourceFlags {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
+/// Where a restore or an undo writes.
+#[derive(Clone, Debug)]
+pub enum Target {
+    /// The terminal.
+    Stdout,
+    /// Nowhere: `-dry-run`.
+    DryRun,
+    /// The database with this URL, which must have no password: `-into URL`.
+    Database(String),
+    /// A file that reparo creates: `-format sql -out FILE`.
+    SqlFile(String),
+    /// A file that the shell creates: `> FILE`.
+    Redirect(String),
+}
+
+/// Returns the command that runs `request`. All commands in reports and on pages come from here.
+///
+/// The command lacks the table lists that only a configuration file can have.
+pub fn shell_command(subcommand: &Subcommand, request: &Request, common: &CommonFlags) -> String {
+    let mut flags = FlagList::default();
+    flags.add_request(request);
+    flags.add_subcommand(subcommand);
+    flags.add_list("mask", &common.masks);
+    if common.order == FlagOrder::Report {
+        flags.sort_for_report();
+    }
+
+    let mut words = vec![format!("reparo {}", subcommand.name())];
+    if !common.source.is_empty() {
+        words.push(common.source.clone());
+    }
+    for Flag { name, value } in flags.flags {
+        words.push(format!("-{name}"));
+        words.extend(value.as_deref().map(shell_word));
+    }
+    if let Some(file) = flags.redirect {
+        words.push(format!("> {}", shell_word(&file)));
+    }
+    words.join(" ")
+}
+
+impl Subcommand {
+    fn name(&self) -> &'static str {
+        match self {
+            Subcommand::Activity(_) => "activity",
+            Subcommand::Look => "look",
+            Subcommand::Restore(_) => "restore",
+            Subcommand::Undo(_) | Subcommand::UndoTemplate(_) => "undo",
+            Subcommand::Window(_) => "window",
+        }
     }
 }
 
-impl SourceFlags {
-    /// Returns the flags for the source of `range`.
-    pub(crate) fn new(range: &RangeSettings) -> Self {
-        let words: Vec<String> = source_arguments(range).iter().map(|word| quoted(word)).collect();
-        SourceFlags {
-            text: words.join(" "),
-            is_files: range.source.is_files(),
-            is_tikv: matches!(range.source, Source::Tikv),
-        }
-    }
+struct Flag {
+    name: &'static str,
+    /// `None`: the flag is a switch.
+    value: Option<String>,
 }
 
-/// Returns the arguments of reparo that name the source of `range`.
-pub fn source_arguments(range: &RangeSettings) -> Vec<String> {
-    let path_text = |path: &Path| path.display().to_string();
-    let cluster = &range.cluster;
-    let without_scheme =
-        |url: &String| url.split_once("://").map_or(url.as_str(), |(_, host)| host).to_owned();
-    let mut flags: Vec<(&str, String)> = Vec::new();
-    match &range.source {
-        Source::Tikv => {
-            let hosts: Vec<String> = cluster.pd_urls.iter().map(without_scheme).collect();
-            flags.push(("from", format!("tikv://{}", hosts.join(","))));
-        }
-        Source::Files { dir, .. } => flags.push(("from", path_text(dir))),
-        Source::Pumps { running: RunningPumps::Addresses(hosts), stores } => {
-            // `-from` cannot name single pumps, and cannot be combined with the flags that do.
-            flags.push(("from-pump", hosts.join(",")));
-            flags.push(("pd-urls", cluster.pd_urls.join(",")));
-            flags.push(("cluster-dir", path_text(&cluster.cluster_dir)));
-            flags.extend(stores.iter().map(|dir| ("from-store", path_text(dir))));
-        }
-        Source::Pumps { running, stores } => {
-            if *running == RunningPumps::Registered {
-                let hosts: Vec<String> = cluster.pd_urls.iter().map(without_scheme).collect();
-                flags.push(match hosts.is_empty() {
-                    true => ("from", path_text(&cluster.cluster_dir)),
-                    false => ("from", format!("pd://{}", hosts.join(","))),
-                });
+/// Collects the flags of a command. It leaves out empty values, and switches that are off.
+#[derive(Default)]
+struct FlagList {
+    flags: Vec<Flag>,
+    /// The file that gets stdout.
+    redirect: Option<String>,
+}
+
+impl FlagList {
+    fn add_request(&mut self, request: &Request) {
+        // This names every field, so that the compiler reports a new one that has no flag yet.
+        let Request { tables, bounds, allow_gaps, transactions, condition, key, undo } = request;
+        self.add_list("db", &tables.databases);
+        self.add_list("table", &tables.tables);
+        self.add_list("rename", &tables.renames);
+        self.add_option("key", key.as_deref());
+        self.add_option("where", condition.as_ref().map(|condition| condition.text()));
+        self.add_list("txn", transactions);
+
+        self.add_value("full-backup", bounds.full_backup.display());
+        self.add_tso("after-tso", bounds.after_tso);
+        self.add_bound("start", &bounds.start_datetime, bounds.start_tso);
+        self.add_bound("stop", &bounds.stop_datetime, bounds.stop_tso);
+        self.add_value("before", &bounds.before);
+
+        self.add_option("seen-tso", undo.conflicts_through);
+        self.add_switch("overwrite", undo.overwrite_conflicts);
+        self.add_switch("allow-gaps", *allow_gaps);
+        self.add_switch("by-column", undo.options.by_column);
+        self.add_switch("with-dependents", undo.options.with_dependents);
+        self.add_switch("leave-conflicts", undo.skip_conflicts);
+        self.add_option("of-undo", undo.undo_id.as_deref());
+        self.add_option("batch", undo.batch_rows);
+        self.add_option("rate", undo.options.rows_per_second);
+    }
+
+    fn add_subcommand(&mut self, subcommand: &Subcommand) {
+        match subcommand {
+            Subcommand::Activity(None) | Subcommand::Look => {}
+            Subcommand::Activity(Some(histogram)) => {
+                self.add_value("by", format!("{}s", histogram.interval.as_secs()));
+                self.add_value("top", histogram.top);
             }
-            flags.extend(stores.iter().map(|dir| ("from", path_text(dir))));
+            Subcommand::Restore(target) | Subcommand::Undo(target) => self.add_target(target),
+            Subcommand::UndoTemplate(target) => {
+                self.add_value("txn", "COMMIT_TS");
+                self.add_target(target);
+            }
+            Subcommand::Window(backups) => {
+                for path in backups {
+                    self.add_value("full-backup", path.display());
+                }
+            }
         }
     }
-    for (name, file) in [
-        ("ssl-ca", &cluster.tls.ssl_ca),
-        ("ssl-cert", &cluster.tls.ssl_cert),
-        ("ssl-key", &cluster.tls.ssl_key),
-    ] {
-        flags.push((name, file.clone()));
+
+    fn add_target(&mut self, target: &Target) {
+        match target {
+            Target::Stdout => {}
+            Target::DryRun => self.add_switch("dry-run", true),
+            Target::Database(url) => self.add_value("into", url),
+            Target::SqlFile(file) => {
+                self.add_value("format", "sql");
+                self.add_value("out", file);
+            }
+            Target::Redirect(file) => self.redirect = Some(file.clone()),
+        }
     }
-    let given = flags.into_iter().filter(|(_, value)| !value.is_empty());
-    given.flat_map(|(name, value)| [format!("-{name}"), value]).collect()
-}
 
-/// Returns the command that restores the state before `moment` into a new file. `more_flags` begins with a space, or is empty.
-pub(crate) fn restore(source: &SourceFlags, moment: CommitTs, more_flags: &str) -> String {
-    // SQLite needs the definition of each table, which the original's binlog files may not have.
-    let destination = if source.is_files {
-        format!("-format sql -out before-{moment}.sql")
-    } else {
-        format!("-into sqlite:before-{moment}.db")
-    };
-    format!("reparo restore {source} -before {moment}{more_flags} {destination}")
-}
+    fn add_switch(&mut self, name: &'static str, is_on: bool) {
+        if is_on {
+            self.flags.push(Flag { name, value: None });
+        }
+    }
 
-/// Returns the command that undoes the transaction at `commit_ts`. Returns `None` for binlog files, because they lack
-/// the key definitions that undo needs.
-pub(crate) fn undo(source: &SourceFlags, commit_ts: impl fmt::Display) -> Option<String> {
-    (!source.is_files).then(|| format!("reparo undo {source} -txn {commit_ts} > undo-{commit_ts}.sql"))
-}
+    fn add_value(&mut self, name: &'static str, value: impl Display) {
+        let value = value.to_string();
+        if !value.is_empty() {
+            self.flags.push(Flag { name, value: Some(value) });
+        }
+    }
 
-/// Returns the command that reverts the undo `undo_id`, which began after `start`. `server` is the undo's database, as
-/// `USER@HOST:PORT`.
-pub(crate) fn take_undo_back(
-    source: &SourceFlags,
-    start: CommitTs,
-    undo_id: &str,
-    server: &str,
-    batch_rows: Option<usize>,
-) -> String {
-    let database = quoted(&format!("mysql://{server}"));
-    let batch = batch_rows.map(|rows| format!(" -batch {rows}")).unwrap_or_default();
-    format!("reparo undo {source} -start {start} -of-undo {undo_id} -into {database}{batch}")
-}
+    fn add_option(&mut self, name: &'static str, value: Option<impl Display>) {
+        if let Some(value) = value {
+            self.add_value(name, value);
+        }
+    }
 
-#[cfg(test)]
-mod tests {
-    use binlog_range::{Bounds, ClusterAccess};
+    fn add_list(&mut self, name: &'static str, values: &[impl Display]) {
+        let values: Vec<String> = values.iter().map(ToString::to_string).collect();
+        self.add_value(name, values.join(","));
+    }
 
-    use super::*;
+    fn add_tso(&mut self, name: &'static str, tso: i64) {
+        if tso != 0 {
+            self.add_value(name, tso);
+        }
+    }
 
-    #[test]
-    fn commands_name_the_same_source() {
-        let range = |source| RangeSettings::new(source, ClusterAccess::default(), Bounds::default());
-        let pumps = |running, stores| range(Source::Pumps { running, stores });
-        let mut embedded = pumps(RunningPumps::Registered, Vec::new());
-        embedded.cluster.cluster_dir = "play ground/it's".into();
-        assert_eq!(SourceFlags::new(&embedded).to_string(), r"-from 'play ground/it'\''s'");
-        let mut registered = pumps(RunningPumps::Registered, vec!["dead".into()]);
-        registered.cluster.pd_urls = vec!["https://a:1".into(), "https://b:2".into()];
-        registered.cluster.tls.ssl_ca = "ca.pem".into();
-        let source = SourceFlags::new(&registered);
-        assert_eq!(source.to_string(), "-from pd://a:1,b:2 -from dead -ssl-ca ca.pem");
-        let named = pumps(RunningPumps::Addresses(vec!["a:1".into()]), vec!["dead".into()]);
-        assert_eq!(SourceFlags::new(&named).to_string(), "-from-pump a:1 -from-store dead");
-        let moment = CommitTs::new(7);
-        assert!(
-            restore(&source, moment, " -table a.b")
-                .ends_with("-before 7 -table a.b -into sqlite:before-7.db")
-        );
-        assert!(undo(&source, moment).is_some());
-        let files = SourceFlags::new(&range(Source::Files { dir: "d".into(), decoding: Default::default() }));
-        assert!(restore(&files, moment, "").ends_with("-from d -before 7 -format sql -out before-7.sql"));
-        assert_eq!(undo(&files, moment), None);
+    /// A time takes precedence over a TSO.
+    fn add_bound(&mut self, name: &'static str, time: &str, tso: i64) {
+        if time.is_empty() {
+            self.add_tso(name, tso);
+        } else {
+            self.add_value(name, time);
+        }
+    }
+
+    fn sort_for_report(&mut self) {
+        self.flags.sort_by_key(|flag| {
+            let place = REPORT_ORDER.iter().position(|name| *name == flag.name);
+            place.unwrap_or(REPORT_ORDER.len())
+        });
     }
 }

@@ -11,7 +11,7 @@ use binlog_snapshot::{BackupDirectory, Dump, KeptVersions, SnapshotReader, Sourc
 use binlog_types::{ByteSize, ClockHandle, CommitTs, local_time};
 use tokio::time::Instant;
 
-use crate::advice::shell::quoted;
+use crate::advice::suggestions;
 use crate::context::Context;
 use crate::error::Error;
 
@@ -137,9 +137,9 @@ impl fmt::Display for BackupReport {
         match self.position {
             Some(position) => write!(
                 f,
-                "binlogs continue after {position} ({}): reparo restore -full-backup {} …",
+                "binlogs continue after {position} ({}): {} …",
                 local_time(position.ts()),
-                quoted(&directory.to_string())
+                suggestions::restore_backup_prefix(&self.directory)
             ),
             None => write!(f, "the server is not TiDB, so the backup does not say where binlogs continue"),
         }

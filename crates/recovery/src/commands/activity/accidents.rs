@@ -7,7 +7,8 @@ use binlog_catalog::{Event, Row, Table, TableFilter};
 use binlog_range::{CheckedRange, RowKey, Selection};
 use binlog_types::{Range, local_time};
 
-use crate::advice::shell::{self, SourceFlags};
+use crate::advice::common_flags::CommonFlags;
+use crate::advice::suggestions;
 use crate::context::Context;
 use crate::error::Error;
 use crate::reading::read_events::read_events;
@@ -54,16 +55,7 @@ fn key_of(table: &Table, row: &Row) -> Option<RowKey> {
     })
 }
 
-/// The command with which the way back begins. `None`: this source of binlogs has no way.
-pub(crate) fn command(accident: &Accident, source: &SourceFlags) -> Option<String> {
-    match accident.kind {
-        _ if source.is_files => Some(shell::restore(source, accident.record.commit_ts, "")),
-        AccidentKind::DropColumn if source.is_tikv => None,
-        _ => Some(accident.command(&source.to_string())),
-    }
-}
-
-pub(crate) fn write(f: &mut fmt::Formatter<'_>, accidents: &[Accident], source: &SourceFlags) -> fmt::Result {
+pub(crate) fn write(f: &mut fmt::Formatter<'_>, accidents: &[Accident], common: &CommonFlags) -> fmt::Result {
     let (earlier, shown) = accidents.split_at(accidents.len().saturating_sub(MAX_ACCIDENTS));
     match earlier.len() {
         _ if shown.is_empty() => return Ok(()),
@@ -86,7 +78,7 @@ pub(crate) fn write(f: &mut fmt::Formatter<'_>, accidents: &[Accident], source: 
         // The commands for DROP and TRUNCATE end the report.
         let has_command =
             *undone != Undone::Yes && (kind.can_be_undone() || *kind == AccidentKind::DropColumn);
-        if let Some(command) = command(accident, source).filter(|_| has_command) {
+        if let Some(command) = suggestions::for_accident(common, accident).filter(|_| has_command) {
             writeln!(f, "    {command}")?;
         }
     }

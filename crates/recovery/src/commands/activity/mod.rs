@@ -19,7 +19,7 @@ use binlog_catalog::accidents::Detector;
 use binlog_range::{CheckedRange, Counting, RangeSettings};
 
 use self::interval::counted_interval;
-use crate::advice::shell::SourceFlags;
+use crate::advice::common_flags::CommonFlags;
 use crate::context::Context;
 use crate::error::Error;
 use crate::reading::read_events::read_events;
@@ -53,7 +53,7 @@ pub async fn activity(settings: &ActivitySettings, context: &Context) -> Result<
         summary: Summary::new(&range),
         interval: settings.interval,
         top: settings.top,
-        source_flags: SourceFlags::new(&settings.range),
+        common_flags: CommonFlags::of_report(&settings.range),
         ..Activity::default()
     };
     if !range.range.is_empty() {

@@ -12,7 +12,7 @@ use binlog_types::{Ts, local_time, utc};
 use super::accidents;
 use super::chart::interval_time;
 use super::report::{Activity, DdlSummary, TransactionSummary};
-use crate::advice::shell;
+use crate::advice::suggestions;
 use crate::error::Error;
 use crate::reading::counts::RowCounts;
 
@@ -34,7 +34,7 @@ impl fmt::Display for Activity {
             let statement: String = statement.chars().take(MAX_STATEMENT_CHARS).collect();
             writeln!(f, "  {}  commit_ts {commit_ts}  {statement}", local_time(commit_ts.ts()))?;
         }
-        accidents::write(f, &self.accidents, &self.source_flags)?;
+        accidents::write(f, &self.accidents, &self.common_flags)?;
         let tables = self.busiest_tables();
         let most_rows = self.tables.values().flat_map(BTreeMap::values).map(RowCounts::total).max();
         let most_rows = most_rows.unwrap_or(1).max(1);
@@ -93,12 +93,12 @@ impl Activity {
     /// Suggests commands that bring back the rows of the largest DELETE and of the first DROP or TRUNCATE.
     fn write_commands(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.largest_delete.is_none() && self.destructive_ddls.is_empty() {
-            return match shell::undo(&self.source_flags, "COMMIT_TS") {
+            return match suggestions::undo_template(&self.common_flags) {
                 Some(undo) => write!(f, "No rows were deleted. To undo another transaction:\n    {undo}"),
                 None => write!(f, "No rows were deleted."),
             };
         }
-        let can_restore = !self.source_flags.is_tikv;
+        let can_restore = !self.common_flags.is_tikv;
         let with_backup = " (if you have a full backup, restore with -full-backup DIR -into mysql://…)";
         write!(f, "To bring rows back, run one of these{}:", if can_restore { with_backup } else { "" })?;
         if let Some(TransactionSummary { commit_ts, rows, tables, .. }) = &self.largest_delete {
@@ -106,8 +106,8 @@ impl Activity {
             let is_undone = |accident: &Accident| {
                 accident.record.commit_ts == *commit_ts && accident.undone == Undone::Yes
             };
-            if let Some(undo) =
-                shell::undo(&self.source_flags, commit_ts).filter(|_| !self.accidents.iter().any(is_undone))
+            if let Some(undo) = suggestions::undo(&self.common_flags, *commit_ts)
+                .filter(|_| !self.accidents.iter().any(is_undone))
             {
                 write!(
                     f,
@@ -117,7 +117,7 @@ impl Activity {
             }
             if can_restore {
                 write!(f, "\n  restore the state before {rows} rows of {tables} were deleted ({time}):")?;
-                write!(f, "\n    {}", shell::restore(&self.source_flags, *commit_ts, ""))?;
+                write!(f, "\n    {}", suggestions::restore(&self.common_flags, *commit_ts, None))?;
             }
         }
         if let Some(DdlSummary { commit_ts, statement }) = self.destructive_ddls.first() {
@@ -125,10 +125,10 @@ impl Activity {
             let time = local_time(commit_ts.ts());
             if can_restore {
                 write!(f, "\n  restore the state before {statement} ({time}):")?;
-                write!(f, "\n    {}", shell::restore(&self.source_flags, *commit_ts, ""))?;
+                write!(f, "\n    {}", suggestions::restore(&self.common_flags, *commit_ts, None))?;
             } else {
                 write!(f, "\n  show the FLASHBACK statement for {statement} ({time}):")?;
-                write!(f, "\n    reparo undo {} -txn {commit_ts}", self.source_flags)?;
+                write!(f, "\n    {}", suggestions::show_flashback(&self.common_flags, *commit_ts))?;
             }
         }
         Ok(())
@@ -137,7 +137,7 @@ impl Activity {
     /// The command with which the way back from an accident begins.
     #[doc(hidden)]
     pub fn command_for(&self, accident: &Accident) -> Option<String> {
-        accidents::command(accident, &self.source_flags)
+        suggestions::for_accident(&self.common_flags, accident)
     }
 
     pub(super) fn write_csv(&self, path: &Path) -> Result<(), Error> {

@@ -7,7 +7,7 @@ use binlog_catalog::accidents::Accident;
 use binlog_range::ReadBytes;
 use binlog_types::{CommitTs, StartTs};
 
-use crate::advice::shell::SourceFlags;
+use crate::advice::common_flags::CommonFlags;
 use crate::reading::counts::RowCounts;
 use crate::reading::summary::Summary;
 
@@ -70,8 +70,8 @@ pub struct Activity {
     pub(super) top: usize,
     /// The transaction whose chunks are arriving.
     pub(super) unfinished: Option<TransactionSummary>,
-    /// The flags that name the source of the binlogs, for suggested commands.
-    pub(super) source_flags: SourceFlags,
+    /// The flags that all suggested commands have.
+    pub(super) common_flags: CommonFlags,
 }
 
 impl Activity {

@@ -22,11 +22,12 @@ use super::report::UndoReport;
 use super::row_writer::OnConflict;
 use super::settings::UndoSettings;
 use super::undo_table::UndoTable;
-use crate::advice::shell;
+use crate::advice::suggestions;
 use crate::commands::restore::live::is_source;
 use crate::context::Context;
 use crate::error::Error;
 use crate::error::undo::UndoError;
+use crate::request::UndoRequest;
 
 /// What the database knows of the same undo.
 #[derive(Debug, Default)]
@@ -239,20 +240,20 @@ impl UndoInDatabase {
         let ids = self.table.session.fetch_texts("SELECT UUID()").await;
         let ids = ids.map_err(|source| UndoError::Table { source: source.into() })?;
         let id = ids.into_iter().flatten().flatten().next().unwrap_or_default();
-        let mut take_back = match &settings.database {
-            // All commits of the undo come after `conflicts_through`, so the command can start there.
-            Some(Destination::MySql(server)) if self.has_own_binlogs => shell::take_undo_back(
-                &report.source_flags,
-                report.conflicts_through.ts().next().into(),
-                &id,
-                &server.to_string(),
-                settings.batch_rows,
-            ),
+        let take_back = match &settings.database {
+            Some(Destination::MySql(server)) if self.has_own_binlogs => {
+                // All commits of the undo come after `conflicts_through`, so the command can start there.
+                let start = report.conflicts_through.ts().next().into();
+                let mut request = UndoRequest {
+                    undo_id: Some(id.clone()),
+                    batch_rows: settings.batch_rows,
+                    ..UndoRequest::default()
+                };
+                request.options.by_column = by_column;
+                suggestions::take_undo_back(&report.common_flags, start, request, &server.to_string())
+            }
             _ => String::new(),
         };
-        if by_column && !take_back.is_empty() {
-            take_back += " -by-column";
-        }
         Ok(UndoProgress {
             id,
             selection: settings.selection_text.clone(),

@@ -38,7 +38,7 @@ use binlog_catalog::{Event, TableFilter};
 use binlog_range::{CheckedRange, RangeSettings, Selection};
 use binlog_types::{ClusterId, Range};
 
-use crate::advice::shell::SourceFlags;
+use crate::advice::common_flags::CommonFlags;
 use crate::bookkeeping::action_log::ActionLog;
 use crate::context::Context;
 use crate::error::Error;
@@ -154,7 +154,7 @@ async fn read_changes(
     let mut undo = builder(scope(), settings.memory.clone());
     (undo.rules.options, undo.rules.skip_conflicts) = (context.undo, settings.skip_conflicts);
     undo.selector.unseen_runs.clone_from(&past.earlier_runs);
-    undo.report.source_flags = SourceFlags::new(&settings.range);
+    undo.report.common_flags = CommonFlags::of_report(&settings.range);
     undo.report.gaps = gaps;
     if with_dependents {
         let mut search = DependentSearch::new(

@@ -7,8 +7,9 @@ use binlog_catalog::Ddl;
 use binlog_sink::GuardedChange;
 use binlog_types::{CommitTs, Range, RecordId, SourceGap, local_time};
 
+use crate::advice::common_flags::CommonFlags;
 use crate::advice::loss::Loss;
-use crate::advice::shell::{self, SourceFlags};
+use crate::advice::suggestions;
 use crate::error::undo::UndoError;
 use crate::output::masks::Masks;
 use crate::output::row_text::key_text;
@@ -90,7 +91,7 @@ pub struct UndoReport {
     pub restore_before: Option<CommitTs>,
     /// The command that takes this undo back. Only set after an undo in the source cluster.
     pub take_back: Option<String>,
-    pub(super) source_flags: SourceFlags,
+    pub(super) common_flags: CommonFlags,
     /// The columns to hide in the names of rows.
     pub(super) masks: Masks,
     /// The undo has changed the database.
@@ -198,12 +199,14 @@ impl UndoReport {
 
     /// Says how the rows of `loss` can come back, and with which command if there is one.
     pub fn advice_for(&self, loss: &Loss) -> (String, Option<String>) {
-        let (source, table_flag) = (&self.source_flags, format!(" -table {}", shell::quoted(&loss.table)));
+        let common = &self.common_flags;
         match self.restore_before {
-            _ if source.is_tikv => ("Use TiDB's FLASHBACK, before TiKV deletes them".to_owned(), None),
-            Some(moment) => ("Restore it".to_owned(), Some(shell::restore(source, moment, &table_flag))),
+            _ if common.is_tikv => ("Use TiDB's FLASHBACK, before TiKV deletes them".to_owned(), None),
+            Some(moment) => {
+                ("Restore it".to_owned(), Some(suggestions::restore(common, moment, Some(&loss.table))))
+            }
             None => {
-                let activity = format!("reparo activity {source}{table_flag}");
+                let activity = suggestions::activity(common, &loss.table);
                 (format!("Restore it to the moment before the mistake, which `{activity}` shows"), None)
             }
         }

@@ -9,7 +9,7 @@ use binlog_formats::backup::{Backup, BackupFiles, BackupKind, find_backups};
 use binlog_range::{RangeFeed, RangeSettings, UnreachablePump};
 use binlog_types::Range;
 
-use crate::advice::shell::SourceFlags;
+use crate::advice::common_flags::CommonFlags;
 use crate::error::Error;
 
 pub use report::{BackupWindow, Window};
@@ -20,7 +20,8 @@ pub use report::{BackupWindow, Window};
 /// # Errors
 /// [`Error`] if the source cannot be read, or if a path neither is a backup nor contains one.
 pub async fn window(range: &RangeSettings, backups: &[PathBuf]) -> Result<Window, Error> {
-    let (source, names_backups) = (SourceFlags::new(range).to_string(), !backups.is_empty());
+    let source = CommonFlags::of_report(range).source;
+    let names_backups = !backups.is_empty();
     // Report an unreachable pump instead of failing. For stores, see `CheckedRange::open_with_gaps`.
     let allow_gaps = range.allow_gaps || !range.source.has_stores();
     let range = RangeSettings { allow_gaps, ..range.clone() };

@@ -8,7 +8,8 @@ use binlog_range::Holding;
 use binlog_types::{CommitTs, Range, local_time, utc};
 use serde_json::{Value, json};
 
-use crate::advice::shell::quoted;
+use crate::advice::common_flags::CommonFlags;
+use crate::advice::suggestions;
 
 /// A range reaches the present if it ends within this time of the newest binlog. Some lag is normal, because an idle
 /// pump advances only every few seconds.
@@ -71,8 +72,8 @@ impl Window {
     /// The command that restores from the newest backup that the binlogs continue. None: there is no such backup.
     pub fn restore_command(&self) -> Option<String> {
         let newest = self.backups.iter().rfind(|backup| backup.range.is_some())?;
-        let (source, path) = (&self.source, quoted(&newest.path.display().to_string()));
-        Some(format!("reparo restore {source} -full-backup {path} -before TIME -into mysql://USER@HOST:PORT"))
+        let common = CommonFlags { source: self.source.clone(), ..CommonFlags::default() };
+        Some(suggestions::restore_backup(&common, &newest.path))
     }
 
     /// Returns the report as one JSON object.

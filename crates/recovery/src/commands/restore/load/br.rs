@@ -1,10 +1,9 @@
 //! The command with which BR restores a backup.
 
 use binlog_bucket::Location;
+use binlog_cli::shell_word;
 use binlog_database::Session;
 use binlog_range::RequiredNames;
-
-use crate::advice::shell::quoted;
 
 /// Returns the `br restore` command for the backup in `dir`. `selected` holds the databases and tables that the user
 /// named.
@@ -26,7 +25,7 @@ pub(super) async fn restore_command(
 
 fn command(dir: &Location, selected: &RequiredNames, hosts: &[String]) -> String {
     let pd = if hosts.is_empty() { "PD_HOST:2379".to_owned() } else { hosts.join(",") };
-    let storage = quoted(&match dir.bucket() {
+    let storage = shell_word(&match dir.bucket() {
         Some(bucket) => bucket.url().to_string(),
         None => {
             let path = std::path::absolute(dir.path()).unwrap_or_else(|_| dir.path().to_owned());
@@ -36,7 +35,7 @@ fn command(dir: &Location, selected: &RequiredNames, hosts: &[String]) -> String
     let mut command = format!("br restore full --pd {pd} --storage {storage}");
     let databases = selected.databases.iter().map(|database| format!("{database}.*"));
     for pattern in databases.chain(selected.tables.iter().cloned()) {
-        command.push_str(&format!(" --filter {}", quoted(&pattern)));
+        command.push_str(&format!(" --filter {}", shell_word(&pattern)));
     }
     command
 }

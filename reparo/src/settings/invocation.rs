@@ -2,8 +2,11 @@
 
 use std::path::PathBuf;
 
-use binlog_range::{Bounds, BoundsSettings, FileDecoding, RangeSettings, Renames, RequiredNames, Source};
-use binlog_recovery::{BackupToLoad, Error, MemoryLimits};
+use binlog_range::{Bounds, BoundsSettings, FileDecoding, RangeSettings, Source};
+use binlog_recovery::{
+    BackupToLoad, Error, MemoryLimits, Request, RequestSource, parse_condition, parse_transactions,
+    require_keys,
+};
 use binlog_types::{ByteSize, Ts, with_date};
 use jiff::tz::TimeZone;
 
@@ -14,18 +17,17 @@ use crate::flags::Flags;
 
 /// The flags of one run. Here it no longer matters whether the user wrote a flag's present name or its older one.
 #[derive(Debug)]
-pub(super) struct Request {
+pub(super) struct Invocation {
     pub(super) flags: Flags,
     origin: Origin,
     pub(super) bounds: BoundsSettings,
     pub(super) output: Output,
 }
 
-impl Request {
+impl Invocation {
     /// `now` gives the date to times that have none.
-    pub(super) fn new(mut flags: Flags, now: Ts) -> Result<Self, Error> {
-        flags.unquote_names();
-        Ok(Request {
+    pub(super) fn new(flags: Flags, now: Ts) -> Result<Self, Error> {
+        Ok(Invocation {
             origin: Origin::new(&flags)?,
             bounds: bounds(&flags, now)?,
             output: Output::new(&flags)?,
@@ -33,44 +35,61 @@ impl Request {
         })
     }
 
+    /// Returns the request of a command that has `-txn` and `-where`.
+    pub(super) fn request(&self) -> Result<Request, Error> {
+        let flags = &self.flags;
+        Ok(Request {
+            transactions: parse_transactions(&flags.txn)?,
+            condition: parse_condition(&flags.condition)?,
+            key: (!flags.key.is_empty()).then(|| flags.key.clone()),
+            ..self.range_request()
+        })
+    }
+
+    /// Returns the part of the request that decides about the range.
+    fn range_request(&self) -> Request {
+        Request {
+            tables: self.flags.tables(),
+            bounds: self.bounds.clone(),
+            allow_gaps: self.flags.allow_gaps,
+            // Only the commands that have `-txn` report a wrong value.
+            transactions: parse_transactions(&self.flags.txn).unwrap_or_default(),
+            ..Request::default()
+        }
+    }
+
     /// Returns the range to read.
     pub(super) fn range(&self) -> Result<RangeSettings, Error> {
         self.range_of(self.origin.source(|| self.file_decoding())?)
     }
 
-    /// Like [`Request::range`], but a missing source becomes an empty list of stores.
+    /// Like [`Invocation::range`], but a missing source becomes an empty list of stores.
     pub(super) fn range_with_optional_source(&self) -> Result<RangeSettings, Error> {
         if self.origin.is_empty() { self.range_of(Source::stores(Vec::new())) } else { self.range() }
     }
 
-    /// Like [`Request::range`], for a `command` that needs the keys of tables.
+    /// Like [`Invocation::range`], for a `command` that needs the keys of tables.
     pub(super) fn range_with_keys(&self, command: &str) -> Result<RangeSettings, Error> {
         let range = self.range()?;
-        if range.source.is_files() {
-            return invalid(format!(
-                "{command} reads only from pumps: the binlog files of a drainer do not contain the keys of tables"
-            ));
-        }
+        require_keys(&range, command)?;
         Ok(range)
     }
 
     fn range_of(&self, source: Source) -> Result<RangeSettings, Error> {
         let flags = &self.flags;
-        // The original prints every table in the binlog files, also those of the system.
-        let system_tables = source.is_files() && self.output.kind == Kind::Text;
+        let source = RequestSource {
+            range: RangeSettings::new(source, self.origin.cluster.clone(), Bounds::default()),
+            time_zone: time_zone(&flags.time_zone)?,
+            is_for_text: self.output.kind == Kind::Text,
+        };
+        let range = self.range_request().range_settings(&source)?;
         Ok(RangeSettings {
-            source,
-            cluster: self.origin.cluster.clone(),
-            bounds: Bounds::resolve(&self.bounds, &time_zone(&flags.time_zone)?)?,
-            tables: flags.table_filter(system_tables)?,
-            required_names: RequiredNames { databases: flags.db.clone(), tables: flags.table.clone() },
-            renames: Renames::parse(&flags.rename)?,
-            allow_gaps: flags.allow_gaps,
             unknown_ddl: flags
                 .unknown_ddl
                 .parse()
                 .map_err(|error| Error::Config(format!("-unknown-ddl: {error}")))?,
             spool_dir: self.temp_dir(),
+            ..range
         })
     }
 
@@ -131,17 +150,15 @@ fn bounds(flags: &Flags, now: Ts) -> Result<BoundsSettings, Error> {
         )?;
         Ok::<_, Error>(with_date(if has_text(text) { text } else { older_text }, &zone, now))
     };
-    // The commands that have `-txn` report a wrong value.
-    let transactions = flags.transactions().unwrap_or_default();
     Ok(BoundsSettings {
         start_datetime: moment("start", &flags.start, &flags.start_datetime, flags.start_tso)?,
         start_tso: flags.start_tso,
         after_tso: flags.after_tso,
         full_backup: flags.full_backup.clone(),
-        txn: transactions.iter().map(|id| id.earliest_commit()).min().unwrap_or(0).cast_signed(),
         stop_datetime: moment("stop", &flags.stop, &flags.stop_datetime, flags.stop_tso)?,
         stop_tso: flags.stop_tso,
         before: with_date(&flags.before, &zone, now),
+        ..BoundsSettings::default()
     })
 }
 
@@ -149,8 +166,8 @@ fn bounds(flags: &Flags, now: Ts) -> Result<BoundsSettings, Error> {
 mod tests {
     use super::*;
 
-    fn request(settings: &str) -> Result<Request, String> {
-        Request::new(toml::from_str(settings).unwrap(), Ts::compose(1_546_355_220_000, 0))
+    fn invocation(settings: &str) -> Result<Invocation, String> {
+        Invocation::new(toml::from_str(settings).unwrap(), Ts::compose(1_546_355_220_000, 0))
             .map_err(|error| error.to_string())
     }
 
@@ -164,12 +181,15 @@ mod tests {
             "format = 'json'\ndest-type = 'sql'",
             "out = 'a'\ndest-path = 'b'",
         ] {
-            let error = request(settings).unwrap_err();
+            let error = invocation(settings).unwrap_err();
             assert!(error.contains("give one of them"), "{error}");
         }
-        assert_eq!(request("before = '12:30'\ntime-zone = 'UTC'").unwrap().bounds.before, "2019-01-01 12:30");
-        let Request { bounds, output, .. } =
-            request("start = '1'\nstart-tso = 0\nformat = 'text'\nout = 'a'").unwrap();
+        assert_eq!(
+            invocation("before = '12:30'\ntime-zone = 'UTC'").unwrap().bounds.before,
+            "2019-01-01 12:30"
+        );
+        let Invocation { bounds, output, .. } =
+            invocation("start = '1'\nstart-tso = 0\nformat = 'text'\nout = 'a'").unwrap();
         assert_eq!((bounds.start_datetime.as_str(), output.kind, output.path), ("1", Kind::Text, "a".into()));
     }
 }

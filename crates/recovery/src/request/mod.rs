@@ -1,0 +1,98 @@
+//! What a user asks for, whether by reparo's flags or on a page of the console.
+//!
+//! `settings` turns a request and a source into the settings of a task. `tables` makes its table
+//! filter. [`shell_command`](crate::shell_command) writes the same request for a shell.
+
+pub(crate) mod settings;
+pub(crate) mod tables;
+
+use std::time::Duration;
+
+use binlog_range::BoundsSettings;
+use binlog_types::CommitTs;
+
+use self::tables::TableRequest;
+use crate::error::Error;
+use crate::selection::condition::Condition;
+use crate::selection::transaction_id::TransactionId;
+use crate::selection::undo_options::UndoOptions;
+
+/// The changes that a user selects. The default selects all. A task ignores what it has no use for.
+#[derive(Clone, Debug, Default)]
+pub struct Request {
+    /// The tables to read.
+    pub tables: TableRequest,
+    /// The start and the end of the range. Its `txn` is ignored in favour of `transactions`.
+    pub bounds: BoundsSettings,
+    /// If binlogs are missing, read the others.
+    pub allow_gaps: bool,
+    /// Only these transactions, in any order. Empty: all.
+    pub transactions: Vec<TransactionId>,
+    /// Only the rows for which this is true.
+    pub condition: Option<Condition>,
+    /// Only the row with this key, as `5,x` or `id=5,name=x`.
+    pub key: Option<String>,
+    /// How to take the changes back.
+    pub undo: UndoRequest,
+}
+
+/// How an undo treats later changes, and how it commits.
+#[derive(Clone, Debug, Default)]
+pub struct UndoRequest {
+    /// The released settings have no place for these. The caller puts them into the task's context.
+    pub options: UndoOptions,
+    /// Also undo rows that changed again later.
+    pub overwrite_conflicts: bool,
+    /// Skip rows that changed again later, and undo the others.
+    pub skip_conflicts: bool,
+    /// Look for later changes up to here. `None`: up to the newest binlog.
+    pub conflicts_through: Option<CommitTs>,
+    /// Commit after this many rows. `None`: one transaction.
+    pub batch_rows: Option<usize>,
+    /// Undo only the changes that the undo with this id has made.
+    pub undo_id: Option<String>,
+}
+
+/// How `reparo activity` counts.
+#[derive(Clone, Copy, Debug)]
+pub struct Histogram {
+    /// The time that one bar covers, in whole seconds.
+    pub interval: Duration,
+    /// How many tables and transactions are shown.
+    pub top: usize,
+}
+
+/// Reads the value of `-txn`. An empty text and `0` give an empty list, which selects all.
+///
+/// # Errors
+/// [`Error::Config`] if an item names no transaction.
+pub fn parse_transactions(text: &str) -> Result<Vec<TransactionId>, Error> {
+    if matches!(text.trim(), "" | "0") {
+        return Ok(Vec::new());
+    }
+    let ids: Result<Vec<TransactionId>, String> = text.split(',').map(|word| word.trim().parse()).collect();
+    ids.map_err(|why| Error::Config(format!("-txn: {why}")))
+}
+
+/// Reads the value of `-where`. An empty text is no condition.
+///
+/// # Errors
+/// [`Error::Condition`] if the text is not a supported expression.
+pub fn parse_condition(text: &str) -> Result<Option<Condition>, Error> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    Ok(Some(Condition::parse(text)?))
+}
+
+/// Reads the value of `-seen-tso`. 0 is no limit.
+///
+/// # Errors
+/// [`Error::Config`] if it is negative.
+pub fn parse_seen_tso(number: i64) -> Result<Option<CommitTs>, Error> {
+    match u64::try_from(number) {
+        Ok(0) => Ok(None),
+        Ok(tso) => Ok(Some(CommitTs::new(tso))),
+        Err(_) => Err(Error::Config("-seen-tso must not be negative".to_owned())),
+    }
+}
