@@ -236,7 +236,7 @@ mod tests {
     const NOW: Ts = Ts::compose(1_795_000_000_000, 0);
 
     fn console_settings() -> Settings {
-        Settings::load(vec!["-from-store=/a".into()], |_| None, NOW).unwrap()
+        Settings::load(vec!["-from=pd://a:1".into()], |_| None, NOW).unwrap()
     }
 
     /// What reparo would run if the user pasted the shown command into a shell.
