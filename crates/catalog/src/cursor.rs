@@ -16,8 +16,8 @@ pub type Name = (Option<String>, String);
 /// A statement that ends early can leave the cursor past the end, where it finds no tokens.
 #[derive(Clone, Copy, Debug)]
 pub struct Cursor<'a> {
-    pub(crate) words: &'a [Token<'a>],
-    pub(crate) at: usize,
+    words: &'a [Token<'a>],
+    at: usize,
 }
 
 impl<'a> Cursor<'a> {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use binlog_catalog::internals::Cursor;
 use binlog_catalog::sql::backtick;
 use binlog_catalog::{Column, Database, TableRef};
 use binlog_sink::bulk::replicated_columns;
@@ -9,7 +10,7 @@ use binlog_sink::mysql_binlog::Definitions;
 use binlog_snapshot::TablePair;
 
 use super::relation::Relation;
-use super::statement::Words;
+use super::statement::{take_table, take_value};
 use super::wire::Refusal;
 use crate::context::Context;
 use crate::selection::table_name::Name;
@@ -104,12 +105,12 @@ impl Catalog {
     }
 
     /// Answers a SHOW, up to its LIKE or WHERE.
-    pub(super) fn show(&self, words: &mut Words<'_>, database: &str) -> Result<Relation, Refusal> {
-        let database_in = |words: &mut Words<'_>, usual: &str| {
-            words.take("from|in").then(|| words.value()).flatten().unwrap_or(usual.to_owned())
+    pub(super) fn show(&self, words: &mut Cursor<'_>, database: &str) -> Result<Relation, Refusal> {
+        let database_in = |words: &mut Cursor<'_>, usual: &str| {
+            words.take_any(&["from", "in"]).then(|| take_value(words)).flatten().unwrap_or(usual.to_owned())
         };
-        let table_in = |words: &mut Words<'_>| {
-            let name = words.table(database).unwrap_or_default();
+        let table_in = |words: &mut Cursor<'_>| {
+            let name = take_table(words, database).unwrap_or_default();
             self.table(&Name::new(&database_in(words, &name.database), &name.table)).map(|pair| &pair.target)
         };
         let names_in = |database: String| {
@@ -118,7 +119,7 @@ impl Catalog {
                 .map(|table| table.table.name.as_str())
         };
         let is_full = words.take("full");
-        Ok(if words.take("databases|schemas") {
+        Ok(if words.take_any(&["databases", "schemas"]) {
             Relation::new("Database", self.databases.values())
         } else if words.take("tables") {
             let [name, ..] = self.database(&database_in(words, database))?;
@@ -134,9 +135,9 @@ impl Catalog {
                 names_in(database_in(words, database))
                     .map(|table| [table, "InnoDB", "10", "Dynamic", "1000000"]),
             )
-        } else if words.take("create database|create schema") {
+        } else if words.take_any(&["create database", "create schema"]) {
             words.take("if not exists");
-            let [name, charset, collation] = self.database(&words.value().unwrap_or_default())?;
+            let [name, charset, collation] = self.database(&take_value(words).unwrap_or_default())?;
             let sql = format!(
                 "CREATE DATABASE IF NOT EXISTS {} DEFAULT CHARACTER SET {charset} COLLATE {collation}",
                 backtick(name)
@@ -145,7 +146,7 @@ impl Catalog {
         } else if words.take("create table") {
             let table = table_in(words)?;
             Relation::new("Table,Create Table", [[table.table.name.clone(), self.definitions.table(table)]])
-        } else if words.take("columns from|columns in|fields from|fields in") {
+        } else if words.take_any(&["columns from", "columns in", "fields from", "fields in"]) {
             let columns = format!(
                 "Field,Type,Null,Key,Default,Extra{}",
                 if is_full { ",Collation,Comment" } else { "" }

@@ -119,8 +119,8 @@ mod tests {
     fn packet(data: &[u8]) {
         let _ = (login::Response::parse(data), dump::Request::parse(data));
         let text = String::from_utf8_lossy(data);
-        let _ =
-            statement::split(&text).map(|words| variables::Variables::new().set(statement::Words(&words)));
+        let _ = statement::split(&text)
+            .map(|words| variables::Variables::new().set(binlog_catalog::internals::Cursor::new(&words)));
         if let Some(sql) = statement::tests::passed_on(&text) {
             let words = statement::split(&sql).unwrap();
             assert_eq!(

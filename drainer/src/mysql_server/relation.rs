@@ -1,5 +1,6 @@
 //! A small table that the drainer makes itself. SQLite evaluates the queries on it, in memory.
 
+use binlog_catalog::internals::Cursor;
 use binlog_catalog::sql::backtick;
 use binlog_database::literal::sqlite_text;
 use regex::RegexBuilder;
@@ -8,7 +9,7 @@ use sqlx::{
     Statement as _,
 };
 
-use super::statement::Words;
+use super::statement::rewrite_expressions;
 use super::wire::{Packets, Refusal};
 
 /// A query makes each row longer by at most about its own length.
@@ -81,11 +82,11 @@ impl Relation {
     /// Runs `SELECT list FROM self clauses`. An empty list selects all columns.
     pub(super) async fn select(
         self,
-        list: Words<'_>,
-        clauses: Words<'_>,
+        list: Cursor<'_>,
+        clauses: Cursor<'_>,
         value_of: impl Fn(&str) -> Result<Option<String>, Refusal>,
     ) -> Result<Self, Refusal> {
-        let words = || list.0.iter().chain(clauses.0);
+        let words = || list.rest().iter().chain(clauses.rest());
         let grows_rows = self.rows.len() > 1 && words().any(|word| word.is_symbol('@'));
         if grows_rows
             || words().any(|word| word.is_word("hex"))
@@ -102,8 +103,10 @@ impl Relation {
             variables.push_str(&format!(", {} AS {}", literal(value_of(name)?.as_deref()), backtick(text)));
             Ok(backtick(text))
         };
-        let (list, clauses) =
-            (list.rewrite(sqlite_text, &mut column)?, clauses.rewrite(sqlite_text, &mut column)?);
+        let (list, clauses) = (
+            rewrite_expressions(list, sqlite_text, &mut column)?,
+            rewrite_expressions(clauses, sqlite_text, &mut column)?,
+        );
         let query = format!(
             "SELECT {} FROM t, (SELECT {variables}){clauses}",
             if matches!(list.trim(), "" | "*") { "t.*" } else { &list }

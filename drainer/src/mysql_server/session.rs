@@ -6,6 +6,7 @@
 use std::io;
 use std::time::Duration;
 
+use binlog_catalog::internals::Cursor;
 use binlog_formats::mysql_binlog::{FileReader, Point, file_name, file_numbers};
 use tokio::time::timeout;
 
@@ -13,7 +14,7 @@ use super::dump;
 use super::relation::Relation;
 use super::server::Server;
 use super::snapshot::{Snapshot, Tables};
-use super::statement::{Select, Words, split};
+use super::statement::{Select, split, take_value};
 use super::variables::Variables;
 use super::wire::{AUTOCOMMIT, Refusal, Wire};
 
@@ -129,7 +130,7 @@ impl<'a> Session<'a> {
 
     async fn query(&mut self, wire: &mut Wire, sql: &str) -> Result<(), Refusal> {
         let words = split(sql)?;
-        let mut words = Words(&words);
+        let mut words = Cursor::new(&words);
         if words.take("select") {
             return self.select(wire, words).await;
         } else if words.take("show") {
@@ -139,33 +140,51 @@ impl<'a> Session<'a> {
             self.variables.set(words)?;
             self.is_in_transaction &= !(was_manual && self.autocommits());
         } else if words.take("use") {
-            self.variables.put("database()", words.value().unwrap_or_default().chars().take(64).collect::<String>());
-        } else if words.take("begin|start transaction") && !words.0.iter().any(|word| word.is_word("timestamp")) {
+            self.variables.put(
+                "database()",
+                take_value(&mut words).unwrap_or_default().chars().take(64).collect::<String>(),
+            );
+        } else if words.take_any(&["begin", "start transaction"]) && !words.has_ahead("timestamp") {
             self.is_in_transaction = false;
             self.snapshot(true, true).await?;
             self.is_in_transaction = true;
-        } else if words.take("lock tables|lock table") || words.0.last().is_some_and(|word| word.is_word("lock")) && words.take("flush") {
+        } else if words.take_any(&["lock tables", "lock table"])
+            || words.rest().last().is_some_and(|word| word.is_word("lock")) && words.take("flush")
+        {
             self.snapshot(true, true).await?;
             self.is_locked = true;
         } else if words.take("unlock") {
             self.is_locked = false;
-        } else if words.0.is_empty() || words.take("savepoint|release savepoint|rollback to|flush tables|flush local tables|flush no_write_to_binlog tables") {
+        } else if words.is_at_end()
+            || words.take_any(&[
+                "savepoint",
+                "release savepoint",
+                "rollback to",
+                "flush tables",
+                "flush local tables",
+                "flush no_write_to_binlog tables",
+            ])
+        {
             // These change nothing in a session that only reads.
-        } else if words.take("commit|rollback") {
+        } else if words.take_any(&["commit", "rollback"]) {
             self.is_in_transaction = false;
             // Debezium commits between its question for the position and its reads.
-self.snapshot.take_if(|snapshot| !self.is_locked && !snapshot.is_reported);
+            self.snapshot.take_if(|snapshot| !self.is_locked && !snapshot.is_reported);
         } else {
-            return Err(Refusal::Error(1290, "the drainer is read-only, so it cannot execute this statement".to_owned()));
+            return Err(Refusal::Error(
+                1290,
+                "the drainer is read-only, so it cannot execute this statement".to_owned(),
+            ));
         }
         self.ok(wire);
         Ok(())
     }
 
     /// Brings the variables up to date that a statement may ask for.
-    async fn refresh(&mut self, words: Words<'_>) -> Result<(), Refusal> {
-        let (context, mentions) =
-            (&self.server.context, |name| words.0.iter().any(|word| word.text.to_lowercase().contains(name)));
+    async fn refresh(&mut self, words: Cursor<'_>) -> Result<(), Refusal> {
+        let (context, mentions) = (&self.server.context, |name| {
+            words.rest().iter().any(|word| word.text.to_lowercase().contains(name))
+        });
         let tail = context.binlog_tail.borrow().clone();
         self.variables.put("server_uuid", tail.uuid);
         self.variables.put("server_id", tail.server_id);
@@ -184,7 +203,7 @@ self.snapshot.take_if(|snapshot| !self.is_locked && !snapshot.is_reported);
         Ok(())
     }
 
-    async fn select(&mut self, wire: &mut Wire, words: Words<'_>) -> Result<(), Refusal> {
+    async fn select(&mut self, wire: &mut Wire, words: Cursor<'_>) -> Result<(), Refusal> {
         const WITHOUT_ROWS: [&str; 7] =
             ["files", "column_statistics", "triggers", "routines", "events", "views", "libraries"];
         let select = Select::parse(words, self.variables.text("database()"))?;
@@ -207,9 +226,9 @@ self.snapshot.take_if(|snapshot| !self.is_locked && !snapshot.is_reported);
             .map(|answer| answer.send(&mut wire.out))
     }
 
-    async fn show(&mut self, mut words: Words<'_>) -> Result<Relation, Refusal> {
-        words.take("global|session");
-        let relation = if words.take("master status|binary log status") {
+    async fn show(&mut self, mut words: Cursor<'_>) -> Result<Relation, Refusal> {
+        words.take_any(&["global", "session"]);
+        let relation = if words.take_any(&["master status", "binary log status"]) {
             let Point { position, gtids, .. } = self.position().await?;
             let row = [
                 file_name(position.file),
@@ -219,7 +238,7 @@ self.snapshot.take_if(|snapshot| !self.is_locked && !snapshot.is_reported);
                 gtids.to_string(),
             ];
             Relation::new("File,Position,Binlog_Do_DB,Binlog_Ignore_DB,Executed_Gtid_Set", [row])
-        } else if words.take("binary logs|master logs") {
+        } else if words.take_any(&["binary logs", "master logs"]) {
             self.files()?
         } else if words.take("variables") {
             self.refresh(words).await?;
@@ -237,19 +256,27 @@ self.snapshot.take_if(|snapshot| !self.is_locked && !snapshot.is_reported);
                 "GRANT SELECT, RELOAD, SHOW DATABASES, LOCK TABLES, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO {user}@`%`"
             );
             return Ok(Relation::new("Grants", [[grant]]));
-        } else if words
-            .take("status|warnings|triggers|events|function status|procedure status|slave|replica|replicas")
-        {
+        } else if words.take_any(&[
+            "status",
+            "warnings",
+            "triggers",
+            "events",
+            "function status",
+            "procedure status",
+            "slave",
+            "replica",
+            "replicas",
+        ]) {
             return Ok(Relation::empty("Name,Value"));
         } else {
             let database = self.variables.text("database()").to_owned();
             self.tables().await?.catalog.show(&mut words, &database)?
         };
-        match words.0.first() {
+        match words.peek() {
             None => Ok(relation),
-            Some(_) if words.take("like") => relation.like(&words.value().unwrap_or_default()),
+            Some(_) if words.take("like") => relation.like(&take_value(&mut words).unwrap_or_default()),
             Some(word) if word.is_word("where") => {
-                relation.select(Words(&[]), words, |name| self.variables.value(name)).await
+                relation.select(Cursor::new(&[]), words, |name| self.variables.value(name)).await
             }
             Some(_) => Err(Refusal::unsupported("this SHOW")),
         }

@@ -164,56 +164,17 @@ pub(super) fn rewrite_expressions(
     Ok(sql)
 }
 
-/// The tokens of one statement that are not read yet. Each method reads them with a [`Cursor`].
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Words<'a>(pub(super) &'a [Token<'a>]);
-
-impl<'a> Words<'a> {
-    fn read<T>(&mut self, read: impl FnOnce(&mut Cursor<'a>) -> T) -> T {
-        let mut cursor = Cursor::new(self.0);
-        let result = read(&mut cursor);
-        self.0 = cursor.rest();
-        result
-    }
-
-    /// Takes one of the phrases, which `|` separates.
-    pub(super) fn take(&mut self, phrases: &str) -> bool {
-        self.read(|cursor| phrases.split('|').any(|phrase| cursor.take(phrase)))
-    }
-
-    pub(super) fn value(&mut self) -> Option<String> {
-        self.read(take_value)
-    }
-
-    pub(super) fn table(&mut self, database: &str) -> Option<Name> {
-        self.read(|cursor| take_table(cursor, database))
-    }
-
-    pub(super) fn variable(&mut self) -> Option<String> {
-        self.read(take_variable)
-    }
-
-    pub(super) fn rewrite(
-        self,
-        quote: fn(&str) -> String,
-        variable: impl FnMut(&str, &str) -> Result<String, Refusal>,
-    ) -> Result<String, Refusal> {
-        rewrite_expressions(Cursor::new(self.0), quote, variable)
-    }
-}
-
 /// `SELECT list [FROM table] clauses`.
 #[derive(Debug)]
 pub(super) struct Select<'a> {
-    pub(super) list: Words<'a>,
+    pub(super) list: Cursor<'a>,
     pub(super) table: Option<Name>,
-    pub(super) clauses: Words<'a>,
+    pub(super) clauses: Cursor<'a>,
 }
 
 impl<'a> Select<'a> {
     /// Parses what follows SELECT.
-    pub(super) fn parse(words: Words<'a>, database: &str) -> Result<Self, Refusal> {
-        let mut cursor = Cursor::new(words.0);
+    pub(super) fn parse(mut cursor: Cursor<'a>, database: &str) -> Result<Self, Refusal> {
         cursor.take("sql_no_cache");
         let list = cursor.take_until(|word| is_any(word, &["from", "limit"]));
         let has_table = !cursor.take("from dual") && cursor.take("from");
@@ -221,13 +182,15 @@ impl<'a> Select<'a> {
         if !cursor.is_at_end() && !cursor.is_at_any(&["where", "group", "order", "limit"]) {
             return Err(Refusal::unsupported("more than the name of one table after FROM"));
         }
-        Ok(Select { list: Words(list), table, clauses: Words(cursor.rest()) })
+        Ok(Select { list: Cursor::new(list), table, clauses: cursor })
     }
 
     /// The query for the source, in which the table has this quoted name.
     pub(super) fn for_source(&self, table: &str) -> Result<String, Refusal> {
-        let rewrite = |words: Words<'_>| {
-            words.rewrite(binlog_database::literal::text, |_, text| Err(Refusal::unsupported(text)))
+        let rewrite = |words: Cursor<'_>| {
+            rewrite_expressions(words, binlog_database::literal::text, |_, text| {
+                Err(Refusal::unsupported(text))
+            })
         };
         Ok(format!("SELECT{} FROM {table}{}", rewrite(self.list)?, rewrite(self.clauses)?))
     }
@@ -239,7 +202,7 @@ pub(super) mod tests {
 
     pub(in crate::mysql_server) fn passed_on(sql: &str) -> Option<String> {
         let words = split(sql).ok()?;
-        let mut words = Words(&words);
+        let mut words = Cursor::new(&words);
         words.take("select").then(|| Select::parse(words, "d").ok()?.for_source("T").ok())?
     }
 

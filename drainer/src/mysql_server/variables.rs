@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use binlog_catalog::internals::Cursor;
 use binlog_formats::mysql_binlog::event::SERVER_VERSION;
 
-use super::statement::Words;
+use super::statement::{take_value, take_variable};
 use super::wire::Refusal;
 
 /// What clients ask of a MySQL before they read its binlog. No session can change these.
@@ -56,26 +57,36 @@ impl Variables {
     }
 
     /// Runs what follows SET. It ignores the settings that change no answer, such as timeouts.
-    pub(super) fn set(&mut self, mut words: Words<'_>) -> Result<(), Refusal> {
-        if words.take("transaction|session transaction") {
-            return if words.0.iter().any(|word| word.is_word("timestamp")) {
+    pub(super) fn set(&mut self, mut words: Cursor<'_>) -> Result<(), Refusal> {
+        if words.take_any(&["transaction", "session transaction"]) {
+            return if words.has_ahead("timestamp") {
                 Err(Refusal::unsupported("another snapshot"))
             } else {
                 Ok(())
             };
         }
-        for mut words in words.0.split(|word| word.is_symbol(',')).map(Words) {
-            if words
-                .take("global|persist|persist_only|password|config|@ @ global|@ @ persist|@ @ persist_only")
-            {
+        for mut words in words.rest().split(|word| word.is_symbol(',')).map(Cursor::new) {
+            if words.take_any(&[
+                "global",
+                "persist",
+                "persist_only",
+                "password",
+                "config",
+                "@ @ global",
+                "@ @ persist",
+                "@ @ persist_only",
+            ]) {
                 return Err(Refusal::unsupported("changes of the server"));
             }
-            words.take("session|local|character");
-            let name = words.variable().or_else(|| words.value()).unwrap_or_default().to_lowercase();
-            words.take("=|: =");
-            let value = match words.variable() {
+            words.take_any(&["session", "local", "character"]);
+            let name = take_variable(&mut words)
+                .or_else(|| take_value(&mut words))
+                .unwrap_or_default()
+                .to_lowercase();
+            words.take_any(&["=", ": ="]);
+            let value = match take_variable(&mut words) {
                 Some(other) => self.value(&other)?,
-                None => words.value(),
+                None => take_value(&mut words),
             };
             self.assign(&name, &value.unwrap_or_default())?;
         }

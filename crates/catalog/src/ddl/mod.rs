@@ -14,7 +14,6 @@ mod databases;
 mod effect;
 pub(crate) mod kind;
 pub(crate) mod literals;
-mod parser;
 mod query_names;
 mod rewrite;
 mod statement;

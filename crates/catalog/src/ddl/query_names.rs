@@ -9,7 +9,7 @@
 use std::collections::HashMap;
 use std::ops::Range;
 
-use super::parser::{Parser, closing_bracket};
+use crate::cursor::Cursor;
 use crate::sql::{Token, backtick};
 
 /// The words that end the FROM clause of a query.
@@ -119,21 +119,21 @@ impl QueryNames {
     pub(super) fn of(words: &[Token<'_>]) -> Self {
         let common_tables = common_tables(words);
         let mut names = QueryNames::default();
-        let mut parser = Parser { words, at: 0 };
+        let mut cursor = Cursor::new(words);
         let mut brackets = Vec::new();
         let mut clause = Clause::Expression;
         let mut table_follows = false;
-        while let Some(word) = parser.rest().first() {
+        while let Some(word) = cursor.peek() {
             let is_name = word.name().is_some() && !is_any(word, &["select", "with", "dual", "lateral"]);
             if is_name && table_follows {
-                names.take_source(&mut parser, &common_tables);
+                names.take_source(&mut cursor, &common_tables);
                 table_follows = false;
                 continue;
             }
-            if is_name && names.take_qualifier(&mut parser) {
+            if is_name && names.take_qualifier(&mut cursor) {
                 continue;
             }
-            parser.at += 1;
+            cursor.skip(1);
             if word.is_symbol('(') {
                 brackets.push(Bracket { outer: clause, is_table: table_follows });
                 clause = if table_follows { Clause::From } else { Clause::Expression };
@@ -143,7 +143,7 @@ impl QueryNames {
                 let bracket = brackets.pop().unwrap_or(Bracket { outer: Clause::Other, is_table: false });
                 clause = bracket.outer;
                 if bracket.is_table {
-                    names.take_alias(&mut parser);
+                    names.take_alias(&mut cursor);
                 }
             } else if is_any(word, &AFTER_FROM) {
                 clause = Clause::Other;
@@ -158,16 +158,16 @@ impl QueryNames {
     }
 
     /// Reads `[database.]table [PARTITION (…)] [[AS] alias]`.
-    fn take_source(&mut self, parser: &mut Parser<'_>, common_tables: &[CommonTable]) {
-        let first = parser.at;
-        let name = parser.table();
-        let bytes = bytes_since(parser, first);
+    fn take_source(&mut self, cursor: &mut Cursor<'_>, common_tables: &[CommonTable]) {
+        let first = cursor.position();
+        let name = cursor.take_table();
+        let bytes = cursor.bytes_since(first);
         let Some((database, table)) = name else { return };
-        if parser.take_word("partition") {
-            parser.take_brackets();
+        if cursor.take("partition") {
+            cursor.take_brackets();
         }
-        let end = bytes_since(parser, first).end;
-        let has_alias = self.take_alias(parser);
+        let end = cursor.bytes_since(first).end;
+        let has_alias = self.take_alias(cursor);
         let is_common = |common: &CommonTable| {
             common.scope.contains(&first) && common.name.name.to_lowercase() == table.to_lowercase()
         };
@@ -179,31 +179,30 @@ impl QueryNames {
     }
 
     /// Returns whether there is an alias.
-    fn take_alias(&mut self, parser: &mut Parser<'_>) -> bool {
-        parser.take_word("as");
-        let next =
-            parser.rest().first().filter(|word| !is_any(word, &AFTER_FROM) && !is_any(word, &AFTER_TABLE));
+    fn take_alias(&mut self, cursor: &mut Cursor<'_>) -> bool {
+        cursor.take("as");
+        let next = cursor.peek().filter(|word| !is_any(word, &AFTER_FROM) && !is_any(word, &AFTER_TABLE));
         let Some((word, name)) = next.and_then(|word| Some((word, word.name()?))) else { return false };
         self.local_names.push(LocalName { bytes: word.start..word.end(), name });
-        parser.at += 1;
+        cursor.skip(1);
         true
     }
 
     /// Reads `[database.]name.column`. Returns false, and reads nothing, if something else comes next.
-    fn take_qualifier(&mut self, parser: &mut Parser<'_>) -> bool {
-        let (database, name, length) = match parser.rest() {
+    fn take_qualifier(&mut self, cursor: &mut Cursor<'_>) -> bool {
+        let (database, name, length) = match cursor.rest() {
             [database, dot, name, second, ..] if dot.is_symbol('.') && second.is_symbol('.') => {
                 (database.name(), name, 3)
             }
             [name, dot, ..] if dot.is_symbol('.') => (None, name, 1),
             _ => return false,
         };
-        let first = parser.at;
-        parser.at += length;
-        let bytes = bytes_since(parser, first);
+        let first = cursor.position();
+        cursor.skip(length);
+        let bytes = cursor.bytes_since(first);
         self.qualifiers.extend(name.name().map(|name| Qualifier { bytes, database, name }));
         // The column may have the name of a keyword.
-        parser.at += 2;
+        cursor.skip(2);
         true
     }
 
@@ -294,30 +293,25 @@ pub(super) fn full_name(database: &str, table: &str) -> String {
     format!("{}.{}", backtick(database), backtick(table))
 }
 
-/// The bytes of the tokens that the parser has read from the position `first` on.
-pub(super) fn bytes_since(parser: &Parser<'_>, first: usize) -> Range<usize> {
-    let read = parser.words.get(first..parser.at.min(parser.words.len())).unwrap_or_default();
-    read.first().zip(read.last()).map_or(0..0, |(first, last)| first.start..last.end())
-}
-
 /// Finds each `WITH [RECURSIVE] name [(columns)] AS (…), …`.
 fn common_tables(words: &[Token<'_>]) -> Vec<CommonTable> {
     let mut found = Vec::new();
-    for with in (0..words.len()).filter(|at| words[*at].is_word("with")) {
-        let mut parser = Parser { words, at: with + 1 };
-        let end = parser.at + closing_bracket(parser.rest());
-        let is_recursive = parser.take_word("recursive");
+    let mut search = Cursor::new(words);
+    while search.skip_past("with") {
+        let mut cursor = search;
+        let end = cursor.position() + cursor.rest_in_brackets().len();
+        let is_recursive = cursor.take("recursive");
         loop {
-            let first = parser.at;
-            let Some(name) = parser.take_name() else { break };
-            let name = LocalName { bytes: bytes_since(&parser, first), name };
-            parser.take_brackets();
-            if !parser.take_word("as") || parser.take_brackets().is_none() {
+            let first = cursor.position();
+            let Some(name) = cursor.take_name() else { break };
+            let name = LocalName { bytes: cursor.bytes_since(first), name };
+            cursor.take_brackets();
+            if !cursor.take("as") || cursor.take_brackets().is_none() {
                 break;
             }
-            let start = if is_recursive { first } else { parser.at };
+            let start = if is_recursive { first } else { cursor.position() };
             found.push(CommonTable { name, scope: start..end });
-            if !parser.take_mark(',') {
+            if !cursor.take(",") {
                 break;
             }
         }

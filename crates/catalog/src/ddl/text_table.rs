@@ -1,6 +1,6 @@
 //! Applies the clauses of a CREATE TABLE or ALTER TABLE to a table's definition.
 
-use super::parser::{Parser, split_at_commas};
+use crate::cursor::{Cursor, split_at_commas};
 use crate::ddl::text_column::{ColumnDefinition, parse_column, parse_default};
 use crate::sql::Token;
 use crate::{Column, Index, IndexColumn, Table, flag, tp};
@@ -21,26 +21,26 @@ pub(crate) struct TableEditor<'a> {
 
 impl TableEditor<'_> {
     /// Applies what follows the name in a CREATE TABLE.
-    pub(crate) fn create(&mut self, parser: &mut Parser<'_>) -> Result<(), String> {
-        let elements = parser.take_brackets().ok_or_else(|| parser.unknown())?;
-        while !parser.rest().is_empty() {
-            match parser.take_charset() {
+    pub(crate) fn create(&mut self, cursor: &mut Cursor<'_>) -> Result<(), String> {
+        let elements = cursor.take_brackets().ok_or_else(|| cursor.unknown())?;
+        while !cursor.is_at_end() {
+            match cursor.take_charset() {
                 Some(charset) => self.table.charset = charset,
-                None => parser.at += 1,
+                None => cursor.skip(1),
             }
         }
         self.add_list(elements)
     }
 
     /// Applies what follows the name in an ALTER TABLE.
-    pub(crate) fn alter(&mut self, parser: &mut Parser<'_>) -> Result<(), String> {
+    pub(crate) fn alter(&mut self, cursor: &mut Cursor<'_>) -> Result<(), String> {
         // The commas in these statements do not separate clauses.
-        if parser.take_any(&["reorganize", "coalesce", "set"]) {
+        if cursor.take_any(&["reorganize", "coalesce", "set"]) {
             return Ok(());
         }
         let old_ids = *self.last_id;
-        for words in split_at_commas(parser.rest()) {
-            self.clause(&mut Parser { words, at: 0 })?;
+        for words in split_at_commas(cursor.rest()) {
+            self.clause(&mut Cursor::new(words))?;
         }
         self.table.columns.iter_mut().filter(|column| column.id > old_ids).try_for_each(set_value_of_old_rows)
     }
@@ -58,56 +58,55 @@ impl TableEditor<'_> {
         Ok(self.table)
     }
 
-    fn clause(&mut self, parser: &mut Parser<'_>) -> Result<(), String> {
-        if parser.take_word("add") {
-            if parser.take_any(&["partition", "stats_extended"]) {
+    fn clause(&mut self, cursor: &mut Cursor<'_>) -> Result<(), String> {
+        if cursor.take("add") {
+            if cursor.take_any(&["partition", "stats_extended"]) {
                 return Ok(());
             }
-            parser.take_word("column");
-            parser.skip_if_exists();
-            match parser.take_brackets() {
+            cursor.take("column");
+            cursor.skip_if_exists();
+            match cursor.take_brackets() {
                 Some(list) => self.add_list(list),
-                None => self.add(parser),
+                None => self.add(cursor),
             }
-        } else if parser.take_word("drop") {
-            self.drop(parser)
-        } else if parser.take_word("modify") {
-            self.change_column(parser, false)
-        } else if parser.take_word("change") {
-            self.change_column(parser, true)
-        } else if parser.take_word("rename") {
-            self.rename(parser)
-        } else if parser.take_word("alter") {
-            self.change_default(parser)
-        } else if WITHOUT_EFFECT.split(' ').any(|word| parser.take_word(word)) {
+        } else if cursor.take("drop") {
+            self.drop(cursor)
+        } else if cursor.take("modify") {
+            self.change_column(cursor, false)
+        } else if cursor.take("change") {
+            self.change_column(cursor, true)
+        } else if cursor.take("rename") {
+            self.rename(cursor)
+        } else if cursor.take("alter") {
+            self.change_default(cursor)
+        } else if WITHOUT_EFFECT.split(' ').any(|word| cursor.take(word)) {
             Ok(())
         } else {
-            Err(parser.unknown())
+            Err(cursor.unknown())
         }
     }
 
     fn add_list(&mut self, list: &[Token<'_>]) -> Result<(), String> {
-        split_at_commas(list).into_iter().try_for_each(|words| self.add(&mut Parser { words, at: 0 }))
+        split_at_commas(list).into_iter().try_for_each(|words| self.add(&mut Cursor::new(words)))
     }
 
     /// Adds a column, an index or a constraint.
-    fn add(&mut self, parser: &mut Parser<'_>) -> Result<(), String> {
-        let is_kind =
-            |word: &Token<'_>| ["primary", "unique", "foreign", "check"].iter().any(|w| word.is_word(w));
-        let has_name = parser.take_word("constraint") && !parser.rest().first().is_some_and(is_kind);
-        let constraint = if has_name { parser.take_name() } else { None };
-        if parser.take_any(&["foreign", "check"]) {
+    fn add(&mut self, cursor: &mut Cursor<'_>) -> Result<(), String> {
+        let has_name =
+            cursor.take("constraint") && !cursor.is_at_any(&["primary", "unique", "foreign", "check"]);
+        let constraint = if has_name { cursor.take_name() } else { None };
+        if cursor.take_any(&["foreign", "check"]) {
             return Ok(());
         }
-        let (primary, unique) = (parser.take_word("primary"), parser.take_word("unique"));
-        let is_index = parser.take_word("fulltext") || primary || unique;
-        if parser.take_any(&["key", "index"]) || is_index {
-            parser.skip_if_exists();
-            let has_name = !parser.rest().first().is_some_and(|word| word.is_word("using"));
-            let name = if has_name { parser.take_name() } else { None };
-            return self.add_index(parser, name.or(constraint), primary, unique);
+        let (primary, unique) = (cursor.take("primary"), cursor.take("unique"));
+        let is_index = cursor.take("fulltext") || primary || unique;
+        if cursor.take_any(&["key", "index"]) || is_index {
+            cursor.skip_if_exists();
+            let has_name = !cursor.is_at("using");
+            let name = if has_name { cursor.take_name() } else { None };
+            return self.add_index(cursor, name.or(constraint), primary, unique);
         }
-        let mut definition = parse_column(parser, self.sql, &self.table.charset)?;
+        let mut definition = parse_column(cursor, self.sql, &self.table.charset)?;
         if self.table.column(&definition.column.name).is_some() {
             return Err(format!("the table has a column {} already", definition.column.name));
         }
@@ -118,13 +117,13 @@ impl TableEditor<'_> {
     /// Adds the index over the columns in the next brackets.
     pub(crate) fn add_index(
         &mut self,
-        parser: &mut Parser<'_>,
+        cursor: &mut Cursor<'_>,
         name: Option<String>,
         primary: bool,
         unique: bool,
     ) -> Result<(), String> {
-        parser.at += parser.rest().iter().take_while(|word| !word.is_symbol('(')).count();
-        let parts = split_at_commas(parser.take_brackets().ok_or_else(|| parser.unknown())?);
+        cursor.take_until(|word| word.is_symbol('('));
+        let parts = split_at_commas(cursor.take_brackets().ok_or_else(|| cursor.unknown())?);
         let column = |part: &&[Token<'_>]| {
             let prefix = part.get(2).and_then(|word| word.text.parse().ok());
             Some(IndexColumn { name: part.first()?.name()?, offset: 0, prefix })
@@ -177,17 +176,17 @@ impl TableEditor<'_> {
         Ok(())
     }
 
-    fn drop(&mut self, parser: &mut Parser<'_>) -> Result<(), String> {
-        if parser.take_any(&["foreign", "check", "constraint", "stats_extended"]) {
+    fn drop(&mut self, cursor: &mut Cursor<'_>) -> Result<(), String> {
+        if cursor.take_any(&["foreign", "check", "constraint", "stats_extended"]) {
             return Ok(());
         }
-        if parser.take_word("primary") {
+        if cursor.take("primary") {
             return self.drop_index("PRIMARY");
         }
-        let is_index = parser.take_any(&["index", "key"]);
-        parser.take_word("column");
-        parser.skip_if_exists();
-        let name = parser.take_name().ok_or_else(|| parser.unknown())?;
+        let is_index = cursor.take_any(&["index", "key"]);
+        cursor.take("column");
+        cursor.skip_if_exists();
+        let name = cursor.take_name().ok_or_else(|| cursor.unknown())?;
         if is_index {
             return self.drop_index(&name);
         }
@@ -217,11 +216,11 @@ impl TableEditor<'_> {
     }
 
     /// MODIFY COLUMN, or with `has_old_name` CHANGE COLUMN.
-    fn change_column(&mut self, parser: &mut Parser<'_>, has_old_name: bool) -> Result<(), String> {
-        parser.take_word("column");
-        parser.skip_if_exists();
-        let old_name = if has_old_name { parser.take_name() } else { None };
-        let mut definition = parse_column(parser, self.sql, &self.table.charset)?;
+    fn change_column(&mut self, cursor: &mut Cursor<'_>, has_old_name: bool) -> Result<(), String> {
+        cursor.take("column");
+        cursor.skip_if_exists();
+        let old_name = if has_old_name { cursor.take_name() } else { None };
+        let mut definition = parse_column(cursor, self.sql, &self.table.charset)?;
         let new = &mut definition.column;
         let offset = self.rename_column(old_name.as_ref().unwrap_or(&new.name), &new.name)?;
         let old = self.table.columns.remove(offset);
@@ -236,14 +235,13 @@ impl TableEditor<'_> {
         self.place(definition, offset)
     }
 
-    fn rename(&mut self, parser: &mut Parser<'_>) -> Result<(), String> {
-        let is_column = parser.take_word("column");
-        if !is_column && !parser.take_any(&["index", "key"]) {
-            return Err(parser.unknown());
+    fn rename(&mut self, cursor: &mut Cursor<'_>) -> Result<(), String> {
+        let is_column = cursor.take("column");
+        if !is_column && !cursor.take_any(&["index", "key"]) {
+            return Err(cursor.unknown());
         }
-        let (Some(old), true, Some(new)) = (parser.take_name(), parser.take_word("to"), parser.take_name())
-        else {
-            return Err(parser.unknown());
+        let (Some(old), true, Some(new)) = (cursor.take_name(), cursor.take("to"), cursor.take_name()) else {
+            return Err(cursor.unknown());
         };
         if is_column {
             self.rename_column(&old, &new)?;
@@ -264,16 +262,16 @@ impl TableEditor<'_> {
         Ok(offset)
     }
 
-    fn change_default(&mut self, parser: &mut Parser<'_>) -> Result<(), String> {
-        if parser.take_any(&["index", "check", "constraint"]) {
+    fn change_default(&mut self, cursor: &mut Cursor<'_>) -> Result<(), String> {
+        if cursor.take_any(&["index", "check", "constraint"]) {
             return Ok(());
         }
-        parser.take_word("column");
-        let offset = position(&self.table.columns, &parser.take_name().ok_or_else(|| parser.unknown())?)?;
+        cursor.take("column");
+        let offset = position(&self.table.columns, &cursor.take_name().ok_or_else(|| cursor.unknown())?)?;
         let column = &mut self.table.columns[offset];
         column.default = None;
-        if parser.take_word("set") && parser.take_word("default") {
-            parse_default(parser, self.sql, column).ok_or_else(|| parser.unknown())?;
+        if cursor.take("set") && cursor.take("default") {
+            parse_default(cursor, self.sql, column).ok_or_else(|| cursor.unknown())?;
         }
         Ok(())
     }
