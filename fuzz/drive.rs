@@ -67,12 +67,14 @@ fn watch(name: &str, target: Target, seeds: Vec<Vec<u8>>) {
     let current = Arc::new(Mutex::new(Case::default()));
     let shared = Arc::clone(&current);
     let worker = thread::spawn(move || run(target, &seeds, &shared));
-    let (mut case, mut since) = (Case::default(), Instant::now());
+    let mut case = Case::default();
+    let mut since = Instant::now();
     while !worker.is_finished() && since.elapsed() < MAX_CASE_TIME {
         thread::sleep(Duration::from_millis(20));
         let now = current.lock().unwrap().clone();
         if now.number != case.number {
-            (case, since) = (now, Instant::now());
+            case = now;
+            since = Instant::now();
         }
     }
     let Case { number, input } = current.lock().unwrap().clone();
@@ -86,7 +88,8 @@ fn watch(name: &str, target: Target, seeds: Vec<Vec<u8>>) {
 fn run(target: Target, seeds: &[Vec<u8>], current: &Mutex<Case>) -> String {
     let seconds = env::var("BINLOG_FUZZ_SECONDS").ok().map(|text| Duration::from_secs(text.parse().unwrap()));
     let length = seconds.or_else(|| env::var_os("BINLOG_TEST_LONG").map(|_| LONG_RUN));
-    let (mut mutator, mut number) = (mutator::Mutator::new(), 0);
+    let mut mutator = mutator::Mutator::new();
+    let mut number = 0;
     let mut try_input = |input: Vec<u8>| {
         number += 1;
         let input = Arc::new(input);
@@ -94,7 +97,9 @@ fn run(target: Target, seeds: &[Vec<u8>], current: &Mutex<Case>) -> String {
         target(&input);
     };
     seeds.iter().cloned().for_each(&mut try_input);
-    let (start, resident, address_space) = (Instant::now(), memory_mib("VmRSS:"), memory_mib("VmSize:"));
+    let start = Instant::now();
+    let resident = memory_mib("VmRSS:");
+    let address_space = memory_mib("VmSize:");
     let allocated = || memory_mib("VmPeak:").saturating_sub(address_space);
     let (max_count, max_time) = length.map_or((SHORT_RUN, MAX_SHORT_TIME), |length| (u64::MAX, length));
     for count in (0..max_count).take_while(|_| start.elapsed() < max_time) {
@@ -105,7 +110,8 @@ fn run(target: Target, seeds: &[Vec<u8>], current: &Mutex<Case>) -> String {
             allocated()
         );
     }
-    let (allocated, growth) = (allocated(), memory_mib("VmRSS:").saturating_sub(resident));
+    let allocated = allocated();
+    let growth = memory_mib("VmRSS:").saturating_sub(resident);
     let summary = format!("{:.1?}, allocated up to {allocated} MiB, grew by {growth} MiB", start.elapsed());
     assert!(allocated <= MAX_ALLOCATED_MIB && growth <= MAX_GROWTH_MIB, "{summary}");
     summary

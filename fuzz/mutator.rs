@@ -59,7 +59,8 @@ impl Mutator {
 
     fn change(&mut self, bytes: &mut Vec<u8>, other: &[u8]) {
         let at = self.below(bytes.len());
-        let (rest, extreme) = (&bytes[at..], EXTREMES[self.below(EXTREMES.len())]);
+        let rest = &bytes[at..];
+        let extreme = EXTREMES[self.below(EXTREMES.len())];
         let piece = &other[self.below(other.len())..];
         let piece = &piece[..piece.len().min(1 + self.below(40))];
         // How many bytes go, and what takes their place.

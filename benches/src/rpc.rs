@@ -143,13 +143,15 @@ pub(crate) fn write(options: &Options, target: &Target) -> anyhow::Result<Calls>
             };
             tasks.spawn(writer.run(options.clone(), n, quota));
         }
-        let (mut transactions, mut payload) = (0, 0);
+        let mut transactions = 0;
+        let mut payload = 0;
         while let Some(joined) = tasks.join_next().await {
             let (count, bytes) = joined??;
             transactions += count;
             payload += bytes;
         }
-        let (usage, by_thread) = (meter.usage()?, meter.cpu_by_thread()?);
+        let usage = meter.usage()?;
+        let by_thread = meter.cpu_by_thread()?;
         Ok(Calls {
             after,
             meter,
@@ -176,7 +178,8 @@ impl Writer {
         let mut payloads = load::payloads(&options, number);
         let latencies = Arc::clone(&self.latencies);
         let mut recorder = latencies.recorder();
-        let (mut transactions, mut bytes) = (0, 0);
+        let mut transactions = 0;
+        let mut bytes = 0;
         while quota.take() {
             let prewrite = payloads.prewrite(self.oracle.next());
             let commit = Binlog { tp: BinlogType::Commit as i32, prewrite_value: None, ..prewrite.clone() };

@@ -94,7 +94,8 @@ pub(crate) fn readable(store: &Store) -> Range {
 /// Reads all records in `range`. Returns their number and the bytes of their payloads.
 pub(crate) fn scan(store: &Store, range: Range) -> anyhow::Result<(u64, u64)> {
     let mut scan = store.scan(range)?;
-    let (mut records, mut bytes) = (0, 0);
+    let mut records = 0;
+    let mut bytes = 0;
     loop {
         let batch = scan.next_batch(SCAN_BYTES)?;
         if batch.is_empty() {

@@ -42,13 +42,15 @@ impl Cluster {
                 compares_bytes: false,
             }));
         }
-        let (urls, tls) = (&settings.pd_urls, &settings.security);
+        let urls = &settings.pd_urls;
+        let tls = &settings.security;
         let limit = if settings.relay.is_some() { SOURCE_TIMEOUT } else { Duration::MAX };
         let Ok(pd) = timeout(limit, PdClient::connect(urls, tls)).await else { return Ok(None) };
         let pd = pd.map_err(Error::cluster("connect to PD"))?;
         let registry = Registry::etcd(urls, tls).await.map_err(Error::cluster("connect to PD's etcd"))?;
         let schema: Arc<dyn SchemaSource> = Arc::new(TikvSchema::new(pd.clone(), SystemClock::handle()));
-        let (id, oracle) = (pd.cluster_id(), Oracle::pd(pd.clone()));
+        let id = pd.cluster_id();
+        let oracle = Oracle::pd(pd.clone());
         Ok(Some(Cluster {
             id,
             registry,

@@ -222,7 +222,8 @@ impl Context {
 
     /// Takes the orders to skip that binlogctl has left in the registry while this drainer did not run.
     pub(crate) async fn take_ordered_skips(&self) -> Result<(), Error> {
-        let (registry, id) = (&self.cluster.registry, self.node.id());
+        let registry = &self.cluster.registry;
+        let id = self.node.id();
         let orders = registry.ordered_skips(id).await.map_err(Error::cluster("read the orders to skip"))?;
         if orders.is_empty() {
             return Ok(());

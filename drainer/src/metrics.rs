@@ -220,7 +220,9 @@ impl Metrics {
     }
 
     pub(crate) fn count_events(&self, events: &[Event]) {
-        let (mut inserts, mut updates, mut deletes) = (0, 0, 0);
+        let mut inserts = 0;
+        let mut updates = 0;
+        let mut deletes = 0;
         for event in events {
             match event {
                 Event::Transaction(txn) => {

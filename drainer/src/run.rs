@@ -201,7 +201,8 @@ impl Drainer {
         let (start_sender, start_receiver) = mpsc::channel(1);
         let stop_serving = CancellationToken::new();
         if let Some((address, interval)) = context.settings.metrics_push.clone() {
-            let (context, stop) = (Arc::clone(&context), stop_serving.clone());
+            let context = Arc::clone(&context);
+            let stop = stop_serving.clone();
             tokio::spawn(async move {
                 let gather_context = Arc::clone(&context);
                 let gather = move || report::metrics_text(&gather_context);
@@ -272,8 +273,10 @@ impl Drainer {
 
     async fn run_and_stop(mut self, shutdown: impl Future<Output = ()>) -> (Result<(), Error>, StopCause) {
         let mut state_changes = self.context.node.state_changes();
-        let (mut failure, mut cause) = (None, StopCause::Failure);
-        let (mut fetching_ended, mut applying_ended) = (false, false);
+        let mut failure = None;
+        let mut cause = StopCause::Failure;
+        let mut fetching_ended = false;
+        let mut applying_ended = false;
         tokio::select! {
             () = shutdown => {
                 cause = StopCause::Request;

@@ -135,7 +135,8 @@ impl States {
 
     /// Returns whether more has changed than the positions of the DDL.
     fn follow(&mut self, ddl: &Ddl) -> bool {
-        let (mut renamed, mut has_changed) = (Vec::new(), false);
+        let mut renamed = Vec::new();
+        let mut has_changed = false;
         let is_new = ddl.commit_ts > self.last_ddl;
         for change in &ddl.changes {
             match change {

@@ -22,7 +22,8 @@ pub fn record(data: &[u8]) {
 }
 
 fn framed(payload: &[u8]) -> Vec<u8> {
-    let (length, checksum) = ((payload.len() as u64).to_le_bytes(), crc32c::crc32c(payload).to_le_bytes());
+    let length = (payload.len() as u64).to_le_bytes();
+    let checksum = crc32c::crc32c(payload).to_le_bytes();
     [&MAGIC.to_le_bytes()[..], &length, payload, &checksum].concat()
 }
 

@@ -158,7 +158,8 @@ pub fn wire(data: &[u8]) {
         assert_eq!(PrewriteBody::decode(&stored[..]).as_ref(), Ok(&body));
         if let Ok(kind) = BinlogType::try_from(binlog.tp) {
             let key = binlog.prewrite_key.as_deref();
-            let (start_ts, commit_ts) = (binlog.start_ts, binlog.commit_ts);
+            let start_ts = binlog.start_ts;
+            let commit_ts = binlog.commit_ts;
             let Envelope { head, tail } = Envelope::new(kind, start_ts, commit_ts, key, stored.len() as u64);
             let sent = PullBinlogResp::decode(&[head, stored, tail].concat()[..]).unwrap_or_default();
             assert_eq!(Binlog::decode(sent.entity.unwrap_or_default().payload).as_ref(), Ok(&binlog));
@@ -275,7 +276,8 @@ fn table(id: i64, clustered: &[usize], prefix: Option<u32>) -> Table {
     ];
     for column in odd {
         let offset = table.columns.len();
-        let (id, name) = (offset as i64 + 1, format!("c{offset}"));
+        let id = offset as i64 + 1;
+        let name = format!("c{offset}");
         table.columns.push(Column { id, name, offset, ..column });
     }
     for part in table.indexes.iter_mut().flat_map(|index| &mut index.columns) {

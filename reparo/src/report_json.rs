@@ -106,7 +106,8 @@ fn comparisons_json(tables: &BTreeMap<String, TableComparison>) -> Value {
 fn summary_json(summary: &Summary) -> Value {
     let moment = |ts: CommitTs| ts.to_string();
     let gaps = summary.gaps.iter().map(|SourceGap { holder, gap }| {
-        let (after, through) = (moment(gap.range.after), moment(gap.range.through));
+        let after = moment(gap.range.after);
+        let through = moment(gap.range.through);
         json!({"source": holder, "after": after, "through": through, "reason": gap.reason})
     });
     json!({

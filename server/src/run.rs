@@ -248,7 +248,8 @@ impl Pump {
         // its watermark, so it has to advance.
         self.tasks.spawn(timestamps::run(context.clone()));
         if let (Some(settings), Some(pd)) = (context.settings.capture, pd.clone()) {
-            let (runtime, context) = (Handle::current(), context.clone());
+            let runtime = Handle::current();
+            let context = context.clone();
             self.tasks.spawn_blocking(move || runtime.block_on(capture::run(context, pd, settings)));
         }
         registrar::register(context, now).await?;
@@ -282,7 +283,8 @@ impl Pump {
             self.tasks.spawn(resolver::run(context.clone()));
             self.tasks.spawn(resolver::service_safe_point::run(context.clone(), pd.clone()));
             // A cluster can have tens of thousands of schema versions. Reading them must not block the thread that accepts connections.
-            let (runtime, context) = (Handle::current(), context.clone());
+            let runtime = Handle::current();
+            let context = context.clone();
             self.tasks.spawn_blocking(move || runtime.block_on(schema_follower::run(context, pd)));
         }
         Ok(())

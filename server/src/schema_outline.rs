@@ -70,7 +70,8 @@ impl SchemaOutline {
         for id in &ids[equal..] {
             known.extend(others.remove_entry(id).map_or_else(|| read(store, *id), |entry| Ok(Some(entry)))?);
         }
-        let (mut entries, mut chosen) = (Vec::from_iter(&known[start..]), Chosen::default());
+        let mut entries = Vec::from_iter(&known[start..]);
+        let mut chosen = Chosen::default();
         if let Some(tables) = wanted.tables.as_ref().filter(|_| wanted.after.0 < 0) {
             entries = without_other_tables(&entries, tables, &mut chosen);
         }
@@ -150,7 +151,9 @@ fn without_superseded(entries: &[Entry<'_>], (version, ts): (SchemaVersion, Comm
     let has_start = version.0 > 0 || ts > CommitTs::ZERO;
     let mut next_is_old = HashMap::new();
     let needed = entries.iter().rev().filter(|(id, summary)| {
-        let (kind, schema_version, finished_ts) = (id.kind.into(), id.schema_version.0, summary.finished_ts);
+        let kind = id.kind.into();
+        let schema_version = id.schema_version.0;
+        let finished_ts = summary.finished_ts;
         let object = SchemaObject { kind, schema_version, finished_ts, ..SchemaObject::default() };
         // The reader gets an unreadable entry, and with it an error that names it.
         let is_old = has_start && summary.is_readable && precedes_start(&object, version, ts);
@@ -173,7 +176,8 @@ mod tests {
     fn the_outline_follows_objects_that_arrive_late_or_are_deleted() {
         let dir = tempfile::tempdir().unwrap();
         let options = Options::new(ClusterId(1), NodeId::new("p").unwrap(), SystemClock::handle());
-        let (store, outline) = (Store::open(dir.path(), options).unwrap(), SchemaOutline::default());
+        let store = Store::open(dir.path(), options).unwrap();
+        let outline = SchemaOutline::default();
         let put = |id| {
             let object =
                 SchemaObject { kind: TABLE.into(), id, schema_version: id, ..SchemaObject::default() };

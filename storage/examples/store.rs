@@ -18,7 +18,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     let store = Store::open(dir.path(), options)?;
 
     // TiDB sends the rows before it commits, and the commit_ts afterwards. Each call returns once the write is durable.
-    let (start_ts, commit_ts) = (StartTs::new(100), CommitTs::new(105));
+    let start_ts = StartTs::new(100);
+    let commit_ts = CommitTs::new(105);
     store.write(Write::Prewrite(Prewrite {
         start_ts,
         schema_version: SchemaVersion(1),

@@ -124,8 +124,10 @@ impl StoreIdentity {
         let mut identity = match StoreIdentity::read(db, dir) {
             Ok(identity) => identity,
             Err(Error::NotAStore { .. }) => {
-                let (cluster_id, node_id) = (options.cluster_id, options.node_id.clone());
-                let (uuid, incarnation) = (random_uuid()?, 0);
+                let cluster_id = options.cluster_id;
+                let node_id = options.node_id.clone();
+                let uuid = random_uuid()?;
+                let incarnation = 0;
                 StoreIdentity {
                     cluster_id,
                     node_id,

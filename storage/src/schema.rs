@@ -93,7 +93,8 @@ pub(crate) fn get(
     shared: &Shared,
     SchemaId { schema_version, kind, id }: SchemaId,
 ) -> Result<Option<SchemaEntry>, Error> {
-    let (db, key) = (shared.db()?, SchemaKey { kind, id, version: schema_version });
+    let db = shared.db()?;
+    let key = SchemaKey { kind, id, version: schema_version };
     let Some(stored) = db.get(Cf::Schema, &key.encode())? else { return Ok(None) };
     let value = Bytes::copy_from_slice(checked_body(key, stored.as_ref())?);
     Ok(Some(SchemaEntry { kind, id, schema_version, value }))

@@ -19,7 +19,8 @@ pub async fn run(running: &RunningPumps, cluster: &ClusterAccess) -> anyhow::Res
     for pump in &source.running {
         let host = &pump.member.host;
         let client = PumpClient::connect(host).await?;
-        let (hello, stats) = (client.hello().await?, client.stats().await?);
+        let hello = client.hello().await?;
+        let stats = client.stats().await?;
         stdout::print(&block(&format!("at {host}: {}", hello.state), &hello, &stats))?;
     }
     for lost in &source.unreachable {
@@ -47,7 +48,8 @@ pub fn run_on_stores(stores: &[PathBuf]) -> anyhow::Result<()> {
 
 /// Describes a store with the messages that a running pump would send.
 fn describe(history: &History) -> (HelloResponse, StatsResponse) {
-    let (store, snapshot) = (history.store(), history.snapshot());
+    let store = history.store();
+    let snapshot = history.snapshot();
     let hello = HelloResponse {
         captured_after: store.captured_after().map(|after| after.raw()),
         cluster_id: store.cluster_id().0,

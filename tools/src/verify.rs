@@ -14,9 +14,11 @@ use crate::stdout;
 /// # Errors
 /// If something is corrupt or missing, or if a store cannot be opened.
 pub fn run(stores: &[PathBuf]) -> anyhow::Result<()> {
-    let (mut bad, mut harmless) = (0, 0);
+    let mut bad = 0;
+    let mut harmless = 0;
     for dir in stores.iter().map(|path| StoreDir::open_all(path)).collect::<Result<Vec<_>, _>>()?.concat() {
-        let (path, store) = (&dir.path, dir.store());
+        let path = &dir.path;
+        let store = dir.store();
         let found = if dir.is_archive() {
             dir.history.snapshot().verify()
         } else {

@@ -59,10 +59,12 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
 }
 
 pub(super) fn large(session: &mut Session) -> anyhow::Result<Report> {
-    let (rows, row_bytes) = (session.options.num * ROWS_PER_TRANSACTION, session.options.value_size);
+    let rows = session.options.num * ROWS_PER_TRANSACTION;
+    let row_bytes = session.options.value_size;
     let mut feed = Feed::start(row_bytes, session.options.seed)?;
     let pump = start_pump(session, &feed)?;
-    let (after, messages) = (feed.last_ts(), feed.large_insert(rows));
+    let after = feed.last_ts();
+    let messages = feed.large_insert(rows);
     let usage = play(&feed, &pump.target(), messages)?;
     let stored = stored_bytes(&pump.target(), after, feed.last_ts())?;
     anyhow::ensure!(stored >= rows * row_bytes as u64, "the pump has stored only {stored} bytes");
@@ -81,7 +83,8 @@ fn start_pump(session: &Session, feed: &Feed) -> anyhow::Result<Pump> {
 
 /// Sends the messages, and waits until the pump's watermark has passed them.
 fn play(feed: &Feed, pump: &Target, messages: Vec<Message>) -> anyhow::Result<Usage> {
-    let (runtime, meter) = (rpc::runtime()?, Meter::start(pump.pid)?);
+    let runtime = rpc::runtime()?;
+    let meter = Meter::start(pump.pid)?;
     feed.send(messages);
     runtime.block_on(wait_for_watermark(pump, feed.last_ts()))?;
     meter.usage()
@@ -121,15 +124,17 @@ fn only_receive(feed: &Feed, messages: Vec<Message>) -> anyhow::Result<Duration>
 /// Commits at a steady rate while a reader follows the pump. Returns the times until a transaction is readable: from
 /// its commit, and from its resolved timestamp.
 fn measure_latency(feed: &mut Feed, pump: &Target, seconds: u64) -> anyhow::Result<(Latencies, Latencies)> {
-    let (since_commit, since_resolved) = (Latencies::new(), Latencies::new());
+    let since_commit = Latencies::new();
+    let since_resolved = Latencies::new();
     rpc::runtime()?.block_on(async {
         let mut client =
             StoreClient::new(rpc::connect(&pump.addr).await?).max_decoding_message_size(usize::MAX);
-        let (cluster_id, after) = (pump.cluster_id, feed.last_ts().raw());
+        let cluster_id = pump.cluster_id;
+        let after = feed.last_ts().raw();
         let request = ScanRequest { cluster_id, after, follow: true, ..ScanRequest::default() };
         let mut responses = client.scan(request).await?.into_inner();
-        let (mut commit_recorder, mut resolved_recorder) =
-            (since_commit.recorder(), since_resolved.recorder());
+        let mut commit_recorder = since_commit.recorder();
+        let mut resolved_recorder = since_resolved.recorder();
         for _ in 0..seconds {
             let mut ticks = tokio::time::interval(RESOLVED_INTERVAL / PACED_RATE);
             let mut committed = Vec::new();
@@ -160,9 +165,12 @@ fn stored_bytes(pump: &Target, after: Ts, through: Ts) -> anyhow::Result<u64> {
     rpc::runtime()?.block_on(async {
         let mut client =
             StoreClient::new(rpc::connect(&pump.addr).await?).max_decoding_message_size(usize::MAX);
-        let (cluster_id, after, through) = (pump.cluster_id, after.raw(), through.raw());
+        let cluster_id = pump.cluster_id;
+        let after = after.raw();
+        let through = through.raw();
         let request = ScanRequest { cluster_id, after, through, ..ScanRequest::default() };
-        let (mut responses, mut bytes) = (client.scan(request).await?.into_inner(), 0);
+        let mut responses = client.scan(request).await?.into_inner();
+        let mut bytes = 0;
         while let Some(response) = responses.message().await? {
             bytes += response.fragments.iter().map(|fragment| fragment.payload.len() as u64).sum::<u64>();
         }

@@ -33,7 +33,8 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
          SELECT i, CRC32(i) % 100000, SHA2(i, 512), SHA1(i) FROM n"
     ))?;
     let setups: [Option<&[&str]>; ROUNDS] = [None, Some(&[]), Some(&["-table=sb.t"])];
-    let (meter, mut cpu) = (Meter::start(cluster.pid(TidbPart::Tikv))?, [0.0; ROUNDS]);
+    let meter = Meter::start(cluster.pid(TidbPart::Tikv))?;
+    let mut cpu = [0.0; ROUNDS];
     for round in 0..ROUNDS {
         print_error(&format!("round {} of {ROUNDS}", round + 1));
         for index in (round..round + ROUNDS).map(|turn| turn % ROUNDS) {
@@ -53,7 +54,8 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
 }
 
 fn start_pump(session: &Session, cluster: &TidbCluster, selection: &[&str]) -> anyhow::Result<Pump> {
-    let (dir, pd_url) = (session.create_dir(&format!("cost-{}", cluster.now()?))?, cluster.pd_url());
+    let dir = session.create_dir(&format!("cost-{}", cluster.now()?))?;
+    let pd_url = cluster.pd_url();
     let flags = ["-capture", "-pd-urls", &pd_url];
     let flags: Vec<&OsStr> = flags.iter().chain(selection).map(OsStr::new).collect();
     let pump = Pump::start_with(&session.program("pump")?, &dir, &flags)?;

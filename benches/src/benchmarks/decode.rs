@@ -47,7 +47,8 @@ fn table() -> Table {
 
 fn row(rng: &mut SmallRng, id: i64) -> anyhow::Result<Row> {
     let time = |text: &str| -> anyhow::Result<u64> { Ok(codec::PackedTime::parse(text)?.pack()) };
-    let (number, second) = (rng.next_u32(), rng.next_u32() % 60);
+    let number = rng.next_u32();
+    let second = rng.next_u32() % 60;
     let text = |prefix: &str, n: u32| Value::Text(format!("{prefix} {n:0>24}").into());
     let document = serde_json::json!({ "colour": "green", "count": number % 100, "tags": ["a", "b"] });
     let values = [
@@ -77,7 +78,8 @@ fn row(rng: &mut SmallRng, id: i64) -> anyhow::Result<Row> {
 fn transaction(table: &Table, rng: &mut SmallRng, first: i64) -> anyhow::Result<PrewriteBody> {
     let mut mutations: Vec<Mutation> = Vec::with_capacity(3 * ROWS);
     for at in 0..ROWS as i64 {
-        let (old, new) = (row(rng, first + at)?, row(rng, first + at)?);
+        let old = row(rng, first + at)?;
+        let new = row(rng, first + at)?;
         mutations.push(insert_row(table, 0, &old)?);
         mutations.push(update_row(table, 0, &old, &new)?);
         mutations.push(delete_row(table, 0, &new)?);
@@ -116,7 +118,8 @@ fn decode(session: &Session, is_parallel: bool) -> anyhow::Result<Report> {
     let mut interpreter = Interpreter::new(Start::Version(VERSION));
     interpreter.add_schema_objects(vec![object], VERSION)?;
     let meter = Meter::start(None)?;
-    let (mut rows, mut bytes) = (0u64, 0u64);
+    let mut rows = 0u64;
+    let mut bytes = 0u64;
     for number in 0..session.options.num {
         if is_parallel && (number % DISTINCT).is_multiple_of(BATCH) {
             interpreter.decode_ahead(batches.next().unwrap_or_default());

@@ -10,7 +10,8 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     fill("fillbatch", session, |writer| {
         let mut more = true;
         while more {
-            let (mut starts, mut prewrites) = (Vec::new(), Vec::new());
+            let mut starts = Vec::new();
+            let mut prewrites = Vec::new();
             while starts.len() < BATCH {
                 more = writer.quota.take();
                 if !more {

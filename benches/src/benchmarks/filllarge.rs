@@ -47,7 +47,8 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     let written = written?;
     let usage = meter.usage()?;
     store.close()?;
-    let (usual, during) = (latencies.between(started, begun), latencies.between(begun, done));
+    let usual = latencies.between(started, begun);
+    let during = latencies.between(begun, done);
     let report = Report::new("filllarge", written.transactions, written.bytes, &usage);
     Ok(report
         .with_latency(latencies.summary())

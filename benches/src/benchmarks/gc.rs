@@ -47,10 +47,12 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     let second = second?;
     store::wait_for_watermark(&store, oracle.last())?;
     store.flush()?;
-    let (after, left) = (occupied(&dir)?, store.expired_file_bytes(point)?);
+    let after = occupied(&dir)?;
+    let left = store.expired_file_bytes(point)?;
     store.close()?;
     ensure!(before > 0, "nothing was written");
-    let (usual, during) = (latencies.between(started, begun), latencies.between(begun, begun + freed));
+    let usual = latencies.between(started, begun);
+    let during = latencies.between(begun, begun + freed);
     let report = Report::new("gc", second.transactions, second.bytes, &meter.usage()?);
     Ok(report
         .with_latency(latencies.summary())

@@ -18,7 +18,8 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
         let start_from = Some(Pos { suffix: 0, offset: after.cast_signed() });
         let request = PullBinlogReq { cluster_id: target.cluster_id, start_from };
         let mut stream = client.pull_binlogs(request).await?.into_inner();
-        let (mut records, mut bytes) = (0, 0);
+        let mut records = 0;
+        let mut bytes = 0;
         while records < wanted {
             let Some(response) = stream.message().await? else { break };
             let entity = response.entity.unwrap_or_default();

@@ -18,7 +18,8 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
         let request =
             ScanRequest { cluster_id: target.cluster_id, after, follow: true, ..ScanRequest::default() };
         let mut stream = client.scan(request).await?.into_inner();
-        let (mut records, mut bytes) = (0, 0);
+        let mut records = 0;
+        let mut bytes = 0;
         while records < wanted {
             let Some(response) = stream.message().await? else { break };
             records += response.fragments.iter().filter(|f| f.last).count() as u64;

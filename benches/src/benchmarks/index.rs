@@ -60,7 +60,8 @@ fn spread(ts: u64) -> u64 {
 fn put_schema(store: &Store, tables: &[Table]) -> anyhow::Result<()> {
     let database = Database { id: 1, name: "bench".to_owned(), ..Database::default() };
     let object = |kind: ObjectKind, id: i64, json: Vec<u8>| {
-        let (kind, parent_id) = (kind as i32, 1);
+        let kind = kind as i32;
+        let parent_id = 1;
         SchemaObject {
             kind,
             id,
@@ -92,7 +93,8 @@ fn write(
     let options = Options { num: options.num / ROUNDS, duration: None, ..options.clone() };
     let bytes = load::run_threads(&options, |number, mut quota| {
         let mut rng = SmallRng::seed_from_u64(oracle.next() ^ number as u64);
-        let (waiter, mut bytes) = (Arc::<Waiter>::default(), 0);
+        let waiter = Arc::<Waiter>::default();
+        let mut bytes = 0;
         while quota.take() {
             let start = spread(oracle.next());
             let table = tables.choose(&mut rng).context("no table")?;
@@ -145,10 +147,13 @@ fn look_up(
     let begun = Instant::now();
     let range = Range { after: CommitTs::ZERO, through: store.watermark() };
     let mut scan = SelectiveScan::new(store, directory, false, Some(selection), range)?;
-    let (mut read, mut skipped, mut found_after) = (0, 0, None);
+    let mut read = 0;
+    let mut skipped = 0;
+    let mut found_after = None;
     loop {
         let batch = scan.next_batch(1 << 20)?;
-        (read, skipped) = (read + batch.read_bytes, skipped + batch.skipped_bytes);
+        read = read + batch.read_bytes;
+        skipped = skipped + batch.skipped_bytes;
         if batch.fragments.iter().any(|fragment| fragment.commit_ts == row.commit_ts) {
             found_after.get_or_insert(begun.elapsed());
         }
@@ -165,13 +170,16 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     let store = store::open(&path)?;
     anyhow::ensure!(store.max_commit_ts() == CommitTs::ZERO, "{} is not empty", path.display());
     let directory = IndexDirectory::of_store(&path, store.uuid());
-    let (oracle, samples) = (Oracle::above(&store), Mutex::new(Vec::new()));
+    let oracle = Oracle::above(&store);
+    let samples = Mutex::new(Vec::new());
     let tables: Vec<Table> = (100..100 + TABLES).map(table).collect();
     put_schema(&store, &tables)?;
     let meter = Meter::start(None)?;
-    let (mut bytes, mut seconds) = (0, [0.0; 2]);
+    let mut bytes = 0;
+    let mut seconds = [0.0; 2];
     for round in 0..ROUNDS {
-        let (begun, stops) = (Instant::now(), AtomicBool::new(round % 2 == 0));
+        let begun = Instant::now();
+        let stops = AtomicBool::new(round % 2 == 0);
         bytes += std::thread::scope(|scope| {
             let indexer = scope.spawn(|| build_index(&store, &directory, &stops));
             let written = write(&session.options, &store, &oracle, &tables, &samples);
@@ -196,11 +204,16 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     let indexing_seconds = begun.elapsed().as_secs_f64();
     let samples = samples.into_inner();
     let mut rng = SmallRng::seed_from_u64(session.options.seed);
-    let (mut read, mut skipped, mut slowest, mut longest) = (0, 0, Duration::ZERO, Duration::ZERO);
+    let mut read = 0;
+    let mut skipped = 0;
+    let mut slowest = Duration::ZERO;
+    let mut longest = Duration::ZERO;
     for row in samples.choose_multiple(&mut rng, LOOKUPS) {
         let (row_read, row_skipped, found_after, elapsed) = look_up(&store, &directory, *row)?;
-        (read, skipped) = (read + row_read, skipped + row_skipped);
-        (slowest, longest) = (slowest.max(found_after), longest.max(elapsed));
+        read = read + row_read;
+        skipped = skipped + row_skipped;
+        slowest = slowest.max(found_after);
+        longest = longest.max(elapsed);
     }
     let store_bytes = store::figure(&store, "log_file_bytes");
     let report = Report::new("index", session.options.num, bytes, &usage)

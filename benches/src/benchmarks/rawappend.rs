@@ -77,7 +77,8 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
             let mut payloads = load::payloads(options, number);
             let mut recorder = latencies.recorder();
             let ticket = Arc::new(Ticket::default());
-            let (mut transactions, mut bytes) = (0, 0);
+            let mut transactions = 0;
+            let mut bytes = 0;
             let mut outcome = Ok(());
             while outcome.is_ok() && quota.take() {
                 let start = (transactions << 16) + number as u64;

@@ -16,7 +16,8 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     let mut reading = rocksdb::ReadOptions::default();
     reading.set_readahead_size(4 << 20);
     let mut iterator = db.raw_iterator_cf_opt(log, reading);
-    let (mut records, mut bytes) = (0_u64, 0_u64);
+    let mut records = 0_u64;
+    let mut bytes = 0_u64;
     iterator.seek_to_first();
     while let Some((_, value)) = iterator.item() {
         records += 1;

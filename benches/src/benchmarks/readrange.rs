@@ -23,7 +23,8 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     let low = batch.first().context("the store is empty: put a fill benchmark first")?.commit_ts.raw();
     let high = store.watermark().raw();
     let mut random = SmallRng::seed_from_u64(session.options.seed);
-    let (mut records, mut bytes) = (0, 0);
+    let mut records = 0;
+    let mut bytes = 0;
     let meter = Meter::start(None)?;
     let latencies = Latencies::new();
     let mut recorder = latencies.recorder();

@@ -18,7 +18,8 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     let meter = Meter::start(None)?;
     let (read, written) = std::thread::scope(|scope| {
         let reader = scope.spawn(|| -> anyhow::Result<(u64, u64)> {
-            let (mut records, mut bytes) = (0, 0);
+            let mut records = 0;
+            let mut bytes = 0;
             // Read at least once: this thread may begin after a short run of the writers.
             loop {
                 let (n, b) = store::scan(&store, store::readable(&store))?;

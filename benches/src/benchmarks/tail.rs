@@ -23,7 +23,8 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     let store = store::open(&session.store_dir()?)?;
     let oracle = Oracle::above(&store);
     store::wait_for_watermark(&store, oracle.last())?;
-    let (writes, lags) = (Latencies::new(), Latencies::new());
+    let writes = Latencies::new();
+    let lags = Latencies::new();
     let submitted = Submitted::default();
     // The reader's thread may begin after the first commits.
     let before_writes = store.watermark();

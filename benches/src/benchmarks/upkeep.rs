@@ -35,7 +35,8 @@ impl Site {
     fn start(rows: u64) -> anyhow::Result<Self> {
         let programs = TidbPrograms::given()?
             .context("set BINLOG_CLUSTER to a directory with pd-server, tikv-server and tidb-server")?;
-        let (own, folder) = (std::env::current_exe()?, tempfile::tempdir()?);
+        let own = std::env::current_exe()?;
+        let folder = tempfile::tempdir()?;
         let mut source = TidbCluster::without_tidb(&programs, programs.has_binlogs())?;
         let flags = [
             format!("-addr=127.0.0.1:{}", free_port()),
@@ -59,7 +60,8 @@ impl Site {
                 rows.min(first + INSERT_ROWS)
             ))?;
         }
-        let (destination, runtime) = (Mariadb::start()?, Runtime::new()?);
+        let destination = Mariadb::start()?;
+        let runtime = Runtime::new()?;
         // Whoever reads first would fill the caches for the other.
         runtime.block_on(read_all(client))?;
         let replica = Replica::new(
@@ -99,10 +101,8 @@ impl Site {
 pub(super) fn copy(session: &mut Session) -> anyhow::Result<Report> {
     let rows = session.options.num;
     let mut site = Site::start(rows)?;
-    let (dumpling, dump) = (
-        site.programs.find("dumpling").context("BINLOG_CLUSTER has no dumpling")?,
-        site.folder.path().join("dump"),
-    );
+    let dumpling = site.programs.find("dumpling").context("BINLOG_CLUSTER has no dumpling")?;
+    let dump = site.folder.path().join("dump");
     let drainer = site.replica.launch(&["-copy"])?;
     let meter = Meter::start(Some(drainer.pid()))?;
     drainer.wait_for_output("the first copy is complete", Duration::from_secs(86_400))?;
@@ -166,7 +166,8 @@ pub(super) fn compare(session: &mut Session) -> anyhow::Result<Report> {
     site.replica.ctl("compare", 0)?;
     let pid = site.replica.launch(&["-compare-rate=0"])?.pid();
     site.replica.wait_for("replicating")?;
-    let (mut usage, mut baseline) = (None, Duration::ZERO);
+    let mut usage = None;
+    let mut baseline = Duration::ZERO;
     let lag = site.lag_beside(|| {
         let meter = Meter::start(Some(pid))?;
         let result = site.replica.ctl("compare -table sb.t", 0);

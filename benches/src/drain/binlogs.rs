@@ -112,7 +112,9 @@ impl Work {
         let marks = fixtures::points(&name)?;
         let mark =
             |name: &str| marks.get(name).map(|m| m.tso.raw()).with_context(|| format!("no mark {name}"));
-        let (created, small, last) = (mark("created")?, mark("small")?, mark("end")?);
+        let created = mark("created")?;
+        let small = mark("small")?;
+        let last = mark("end")?;
         let mut shift = None;
         let mut rows: HashMap<i64, (u64, u64)> = HashMap::new();
         for frame in fixtures::writes(&name)? {
@@ -224,7 +226,8 @@ impl Generator {
         database: Option<&Database>,
         table: Option<&Table>,
     ) -> anyhow::Result<()> {
-        let (start_ts, commit_ts) = (self.next_ts(), self.next_ts());
+        let start_ts = self.next_ts();
+        let commit_ts = self.next_ts();
         self.id += 1;
         self.work.version.0 += 1;
         let job = JobSpec {
@@ -257,14 +260,17 @@ impl Generator {
     fn add(&mut self, mut binlog: Binlog) {
         let commit_ts = std::mem::take(&mut binlog.commit_ts);
         self.work.push(&binlog);
-        (binlog.tp, binlog.commit_ts, binlog.prewrite_value) = (BinlogType::Commit as i32, commit_ts, None);
+        binlog.tp = BinlogType::Commit as i32;
+        binlog.commit_ts = commit_ts;
+        binlog.prewrite_value = None;
         self.work.push(&binlog);
     }
 
     fn transaction(&mut self, tables: Vec<(TableId, Vec<Mutation>)>) -> u64 {
         let value = prewrite_value(self.work.version, tables);
         let bytes = value.len() as u64;
-        let (start_ts, commit_ts) = (self.next_ts(), self.next_ts());
+        let start_ts = self.next_ts();
+        let commit_ts = self.next_ts();
         self.add(Binlog {
             start_ts: start_ts as i64,
             commit_ts: commit_ts as i64,

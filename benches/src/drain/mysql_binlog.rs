@@ -23,8 +23,10 @@ const TIMED_TRANSACTIONS: usize = 1000;
 async fn start(site: &Site, dir: &Path, port: Option<u16>) -> anyhow::Result<Drainer> {
     let mut config = site.drainer(&Destination::BinlogFiles(dir.to_owned()), 1);
     if let Some(port) = port {
-        (config.syncer.db_type, config.mysql_addr) = ("mysql-binlog".to_owned(), format!("127.0.0.1:{port}"));
-        (config.syncer.to.user, config.syncer.to.password) = ("repl".to_owned(), "secret".to_owned());
+        config.syncer.db_type = "mysql-binlog".to_owned();
+        config.mysql_addr = format!("127.0.0.1:{port}");
+        config.syncer.to.user = "repl".to_owned();
+        config.syncer.to.password = "secret".to_owned();
     }
     Ok(Box::pin(Drainer::start(config)).await?)
 }
@@ -46,7 +48,8 @@ async fn write(work: Work, dir: &Path, port: Option<u16>) -> anyhow::Result<(Usa
         site.write_phase(phase).await?;
     }
     site.wait_for_watermark(ends.end).await?;
-    let (drainer, meter) = (start(&site, dir, port).await?, Meter::start(None)?);
+    let drainer = start(&site, dir, port).await?;
+    let meter = Meter::start(None)?;
     wait(|| drainer.applied_through() >= ends.end).await?;
     Destination::BinlogFiles(dir.to_owned()).sync_files()?;
     Ok((meter.usage()?, drainer, site))
@@ -98,7 +101,9 @@ fn speed_of_mysql(original: &Path, dir: &Path) -> anyhow::Result<f64> {
 
 /// The p99 in microseconds, from before a transaction goes to the pump until a client has written it.
 async fn latency(work: Work, dir: &Path) -> anyhow::Result<u64> {
-    let (site, port, copy) = (Site::start().await?, free_port(), dir.join("copy"));
+    let site = Site::start().await?;
+    let port = free_port();
+    let copy = dir.join("copy");
     let (ends, [created, small, _]) = site.split_phases(work).await?;
     let drainer = start(&site, dir, Some(port)).await?;
     site.write_phase(created).await?;
@@ -108,7 +113,8 @@ async fn latency(work: Work, dir: &Path) -> anyhow::Result<u64> {
     let latencies = Latencies::new();
     let mut recorder = latencies.recorder();
     for transaction in small.one_by_one().take(TIMED_TRANSACTIONS) {
-        let (before, begun) = (size(dir), Instant::now());
+        let before = size(dir);
+        let begun = Instant::now();
         site.write_phase(transaction).await?;
         wait(|| size(dir) > before && size(&copy) == size(dir)).await?;
         recorder.record_since(begun);
@@ -119,9 +125,12 @@ async fn latency(work: Work, dir: &Path) -> anyhow::Result<u64> {
 }
 
 pub(crate) fn write_and_serve(options: &Options, dir: &Path) -> anyhow::Result<Report> {
-    let (work, files, port) = (|| Work::from_options(options), dir.join("binlog"), free_port());
+    let work = || Work::from_options(options);
+    let files = dir.join("binlog");
+    let port = free_port();
     tokio::runtime::Runtime::new()?.block_on(async {
-        let (own, rows) = (write(work()?, &dir.join("own"), None).await?.0, work()?.size());
+        let own = write(work()?, &dir.join("own"), None).await?.0;
+        let rows = work()?.size();
         let (usage, drainer, site) = write(work()?, &files, Some(port)).await?;
         let meter = Meter::start(None)?;
         let alone = meter.usage()?.peak;

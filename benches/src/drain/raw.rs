@@ -14,7 +14,8 @@ use sqlx::{AssertSqlSafe, ConnectOptions as _, Connection as _, Row as _};
 
 /// Writes `bytes` bytes to a new file in `dir`, and syncs it once. Returns how long that took.
 pub(super) fn file(dir: &Path, bytes: u64) -> anyhow::Result<Duration> {
-    let (piece, mut file) = (vec![b'x'; 1 << 20], tempfile::tempfile_in(dir)?);
+    let piece = vec![b'x'; 1 << 20];
+    let mut file = tempfile::tempfile_in(dir)?;
     let begun = Instant::now();
     for written in (0..bytes).step_by(piece.len()) {
         file.write_all(&piece[..piece.len().min((bytes - written) as usize)])?;

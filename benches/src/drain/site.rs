@@ -68,7 +68,8 @@ impl Site {
         let request =
             PutSchemaRequest { cluster_id, objects: work.objects, complete_version: work.version.0 };
         StoreClient::new(self.channel().await?).put_schema(request).await?;
-        let (created, small) = (work.ends.created.raw(), work.ends.small.raw());
+        let created = work.ends.created.raw();
+        let small = work.ends.small.raw();
         let mut phases = [Phase::default(), Phase::default(), Phase::default()];
         let mut ends = [CommitTs::ZERO; 3];
         let mut phase_by_start_ts = HashMap::new();
@@ -105,7 +106,8 @@ impl Site {
 
     /// Writes binlogs, with up to [`WRITES`] calls at once.
     async fn write(&self, binlogs: Vec<Bytes>) -> anyhow::Result<()> {
-        let (channel, cluster_id) = (self.channel().await?, self.cluster.cluster_id().0);
+        let channel = self.channel().await?;
+        let cluster_id = self.cluster.cluster_id().0;
         let write = |payload: Bytes| {
             let mut client = PumpClient::new(channel.clone()).max_encoding_message_size(usize::MAX);
             async move {
@@ -186,7 +188,8 @@ impl Site {
         match destination {
             Destination::Server(server) => {
                 config.syncer.db_type = "mysql".to_owned();
-                (to.host, to.port) = ("127.0.0.1".to_owned(), i64::from(server.port()));
+                to.host = "127.0.0.1".to_owned();
+                to.port = i64::from(server.port());
                 to.user = "root".to_owned();
             }
             Destination::File(path) => {
@@ -199,7 +202,8 @@ impl Site {
             }
             Destination::Kafka(broker) => {
                 config.syncer.db_type = "kafka".to_owned();
-                (to.kafka_addrs, to.topic_name) = (broker.address(), TOPIC.to_owned());
+                to.kafka_addrs = broker.address();
+                to.topic_name = TOPIC.to_owned();
             }
         }
         config

@@ -26,7 +26,8 @@ const WRITER_PAUSE: Duration = Duration::from_millis(2);
 pub(crate) fn undo_beside_writer(work: Work, destination: &Destination) -> anyhow::Result<Report> {
     let Destination::Server(server) = destination else { anyhow::bail!("this benchmark needs a server") };
     tokio::runtime::Builder::new_multi_thread().enable_all().build()?.block_on(async {
-        let (site, size) = (Site::start().await?, work.size());
+        let site = Site::start().await?;
+        let size = work.size();
         let (ends, phases) = site.split_phases(work).await?;
         for phase in phases {
             site.write_phase(phase).await?;
@@ -34,8 +35,10 @@ pub(crate) fn undo_beside_writer(work: Work, destination: &Destination) -> anyho
         site.wait_for_watermark(ends.end).await?;
         reparo("restore", &site, server, (CommitTs::ZERO, ends.small), &[]).await?;
         let prices = || server.sql("SELECT SUM(CRC32(CONCAT(id, '/', price))) FROM sb.products");
-        let (right_prices, statements) = (prices()?, raw_statements(server)?);
-        let (mistake, rows) = ("UPDATE sb.products SET price = 0", size.bulk_rows);
+        let right_prices = prices()?;
+        let statements = raw_statements(server)?;
+        let mistake = "UPDATE sb.products SET price = 0";
+        let rows = size.bulk_rows;
 
         server.sql(mistake)?;
         let flags = ["-by-column", "-leave-conflicts", &format!("-batch={BATCH}")];
@@ -76,7 +79,8 @@ fn raw_statements(server: &SqlServer) -> anyhow::Result<Vec<String>> {
 }
 
 async fn load(server: &SqlServer, statements: Vec<String>) -> anyhow::Result<Duration> {
-    let (mut connection, begun) = (MySqlConnection::connect(&server.url()).await?, Instant::now());
+    let mut connection = MySqlConnection::connect(&server.url()).await?;
+    let begun = Instant::now();
     for sql in statements {
         sqlx::raw_sql(AssertSqlSafe(sql)).execute(&mut connection).await?;
     }
@@ -94,10 +98,13 @@ async fn beside_writer<T>(
     rows: u64,
     work: impl Future<Output = anyhow::Result<T>>,
 ) -> anyhow::Result<(T, Written)> {
-    let (mut connection, latencies) = (MySqlConnection::connect(&server.url()).await?, Latencies::new());
+    let mut connection = MySqlConnection::connect(&server.url()).await?;
+    let latencies = Latencies::new();
     let has_ended = AtomicBool::new(false);
     let write = async {
-        let (mut recorder, mut rng, mut updates) = (latencies.recorder(), SmallRng::seed_from_u64(rows), 0);
+        let mut recorder = latencies.recorder();
+        let mut rng = SmallRng::seed_from_u64(rows);
+        let mut updates = 0;
         while !has_ended.load(Ordering::Relaxed) {
             let sql =
                 format!("UPDATE sb.products SET stock = stock + 1 WHERE id = {}", rng.random_range(1..=rows));

@@ -154,7 +154,8 @@ impl<'a> Applier<'a> {
     }
 
     async fn check_unique_keys(&mut self, txn: &Transaction) -> Result<(), Error> {
-        let (policy, commit_ts) = (self.settings.extra_unique_keys, txn.commit_ts);
+        let policy = self.settings.extra_unique_keys;
+        let commit_ts = txn.commit_ts;
         let of_one_table = txn.changes.chunk_by(|a, b| Arc::ptr_eq(&a.table.table, &b.table.table));
         for source in of_one_table.filter_map(|changes| Some(&changes.first()?.table)) {
             if self.unique_keys.is_checked(source) {
@@ -162,7 +163,8 @@ impl<'a> Applier<'a> {
             }
             let destination = self.mapper.describe(source, commit_ts).await?;
             for ExtraKey { index, was_listed } in self.unique_keys.check(source, &destination) {
-                let (table, key) = (format!("{}.{}", source.schema, source.table.name), index.name.clone());
+                let table = format!("{}.{}", source.schema, source.table.name);
+                let key = index.name.clone();
                 // A file has only the source's keys.
                 let is_file = matches!(self.settings.destination, Destination::Sqlite(_));
                 if is_file || was_listed || policy == ExtraUniqueKeys::Relax {
@@ -199,7 +201,8 @@ impl<'a> Applier<'a> {
         let durable = self.queue.durable();
         // A DDL may have moved the position further since the last report.
         if let Some(end) = durable.filter(|_| mem::replace(&mut self.reported, durable) != durable) {
-            (self.position, self.unsaved) = (end.commit_ts, Some(end));
+            self.position = end.commit_ts;
+            self.unsaved = Some(end);
         }
         finished.map_err(|source| self.failed(source))?.iter().for_each(|tally| self.metrics.count(tally));
         Ok(())
@@ -212,7 +215,8 @@ impl<'a> Applier<'a> {
         let checkpoint =
             Checkpoint { commit_ts: self.position, schema_version: SchemaVersion(0), consistent };
         self.queue.sink.save_checkpoint(checkpoint).await.map_err(|source| self.failed(source))?;
-        (self.saved_at, self.has_checkpoint) = (Instant::now(), true);
+        self.saved_at = Instant::now();
+        self.has_checkpoint = true;
         self.metrics.set_checkpoint(self.position);
         Ok(())
     }

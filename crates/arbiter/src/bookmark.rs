@@ -36,8 +36,8 @@ impl BookmarkTable {
         let schema = settings.sink.checkpoint_schema.clone();
         let topic = session.text_literal(&settings.topic);
         table(&schema).create(&mut session).await?;
-        let (columns, of_topic) =
-            ("CAST(ts AS CHAR), CAST(next_offset AS CHAR)", format!("WHERE topic_name = {topic}"));
+        let columns = "CAST(ts AS CHAR), CAST(next_offset AS CHAR)";
+        let of_topic = format!("WHERE topic_name = {topic}");
         let bookmark = table(&schema).select(&mut session, columns, &of_topic).await?.first().and_then(
             |row| match &row[..] {
                 [Some(ts), Some(offset)] => Some(Bookmark {

@@ -107,7 +107,8 @@ impl Reader {
         };
         tracing::info!(offset = offsets.start, end = offsets.end, "reading the topic");
         // Above the known offset, Kafka has deleted messages. Below it, the topic may be a new one of the same name.
-        (self.may_have_gap, self.end_offset) = (Some(offsets.start) != self.known_offset, offsets.end);
+        self.may_have_gap = Some(offsets.start) != self.known_offset;
+        self.end_offset = offsets.end;
         if self.may_have_gap && offsets.is_empty() {
             tracing::warn!(
                 "the topic is empty, and may have lost messages; the next message shows the end of the gap"
@@ -117,7 +118,8 @@ impl Reader {
     }
 
     fn add(&mut self, message: ReceivedMessage, batches: &mpsc::Sender<Batch>) -> Result<(), Error> {
-        let (offset, bytes) = (message.offset, Bytes::from(message.bytes));
+        let offset = message.offset;
+        let bytes = Bytes::from(message.bytes);
         let undecodable = |why| Error::Undecodable { offset, why };
         // In another topic, this offset may have a good message.
         if self.settings.skipped_offsets.contains(&offset.unsigned_abs()) && !self.can_decode(bytes.clone()) {
@@ -158,7 +160,8 @@ impl Reader {
             }
         }
         if self.repeats.has_reached_checkpoint() {
-            (self.batch.end, self.known_offset) = (Some(end), Some(end.offset));
+            self.batch.end = Some(end);
+            self.known_offset = Some(end.offset);
         }
         self.batch.has_caught_up = end.offset >= self.end_offset;
         self.batch.bytes += bytes.len();

@@ -86,7 +86,8 @@ async fn apply_topic(
 
 /// Serves and pushes the metrics until the process ends.
 async fn serve_metrics(settings: &Settings, metrics: &Arc<Metrics>) -> Result<(), Error> {
-    let (host, port) = (settings.addr.host.as_str(), settings.addr.port);
+    let host = settings.addr.host.as_str();
+    let port = settings.addr.port;
     let listener = TcpListener::bind((if host.is_empty() { "0.0.0.0" } else { host }, port)).await;
     let listener = listener.map_err(Error::system(format!("listen on {}", settings.addr)))?;
     metrics.runtime.add_runtime(tokio::runtime::Handle::current());
@@ -94,7 +95,8 @@ async fn serve_metrics(settings: &Settings, metrics: &Arc<Metrics>) -> Result<()
     let gather = move || metrics.text();
     if let Some((address, interval)) = settings.metrics_push.clone() {
         let host = binlog_cli::hostname().map_err(Error::system("read this machine's name"))?;
-        let (instance, gather) = (format!("{host}_{port}"), gather.clone());
+        let instance = format!("{host}_{port}");
+        let gather = gather.clone();
         tokio::spawn(async move { binlog_cli::push_metrics(&address, &instance, interval, gather).await });
     }
     let router = Router::new().route("/metrics", get(move || std::future::ready(gather())));

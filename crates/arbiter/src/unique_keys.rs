@@ -77,7 +77,8 @@ pub(crate) fn relaxing_ddl(table: &TableRef, index: &Index, commit_ts: CommitTs)
     let parts = index.columns.iter().map(|part| {
         backtick(&part.name) + &part.prefix.map(|length| format!("({length})")).unwrap_or_default()
     });
-    let (name, parts) = (backtick(&index.name), parts.collect::<Vec<_>>().join(", "));
+    let name = backtick(&index.name);
+    let parts = parts.collect::<Vec<_>>().join(", ");
     let change = if index.primary {
         "DROP PRIMARY KEY".to_owned()
     } else {

@@ -127,7 +127,8 @@ impl FromStr for BucketUrl {
         if !text.starts_with(SCHEME) || !is_host_name(bucket) {
             return Err(invalid("write s3://BUCKET/PREFIX"));
         }
-        let (bucket, path) = (bucket.to_owned(), path.trim_matches('/').to_owned());
+        let bucket = bucket.to_owned();
+        let path = path.trim_matches('/').to_owned();
         let mut url = BucketUrl { bucket, path, options: BTreeMap::new() };
         Path::parse(&url.path).map_err(|error| url.invalid(error.to_string()))?;
         for (name, value) in form_urlencoded::parse(query.as_bytes()) {

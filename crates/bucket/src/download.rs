@@ -68,7 +68,9 @@ impl Download {
     }
 
     fn request(&self, offset: u64, len: u64) -> Request<Bytes> {
-        let (object, e_tag, end) = (self.object.clone(), self.e_tag.clone(), self.size.min(offset + len));
+        let object = self.object.clone();
+        let e_tag = self.e_tag.clone();
+        let end = self.size.min(offset + len);
         Request::start(async move {
             let (bytes, meta) = object.get(Some(offset..end)).await?;
             if meta.e_tag != e_tag || bytes.len() as u64 != end - offset {

@@ -12,7 +12,8 @@ pub(crate) fn builder(
 ) -> Result<AmazonS3Builder, String> {
     let mut builder = AmazonS3Builder::new();
     for (name, value) in variables {
-        let (name, value) = (name.to_string_lossy(), value.to_string_lossy());
+        let name = name.to_string_lossy();
+        let value = value.to_string_lossy();
         let (Ok(key), value) = (name.to_ascii_lowercase().parse(), value.trim()) else { continue };
         if !name.starts_with("AWS_") || value.is_empty() {
             continue;

@@ -167,8 +167,9 @@ mod tests {
         let answer = "Server returned non-2xx status code: 403 Forbidden: <Error><Code>SignatureDoesNotMatch</Code>\
             <Message>Check your key.</Message><CanonicalRequest>x-amz-security-token:hush</CanonicalRequest></Error>";
         let error = object_store::Error::Generic { store: "S3", source: answer.into() };
-        let (action, url, reason) =
-            ("list", "s3://b".to_owned(), "SignatureDoesNotMatch (Check your key)".into());
+        let action = "list";
+        let url = "s3://b".to_owned();
+        let reason = "SignatureDoesNotMatch (Check your key)".into();
         assert_eq!(Error::of_request(action, url.clone(), &error), Error::Denied { action, url, reason });
     }
 }

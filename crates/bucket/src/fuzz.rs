@@ -37,7 +37,8 @@ fn settings(data: &[u8]) {
 
 #[test]
 fn no_object_or_setting_makes_a_reader_panic() {
-    let (salt, mut piece) = ([7; 32], CONTENT.to_vec());
+    let salt = [7; 32];
+    let mut piece = CONTENT.to_vec();
     KEY.cipher(&salt).encrypt(0, true, &mut piece);
     let url = b"s3://b/p/q?endpoint=https://[::1]:9000&region=eu-1&sse=aws:kms&key-file=%2Fk";
     let seeds = [[MAGIC, &salt[..], &piece].concat(), url.to_vec(), vec![b'a'; 64]];

@@ -60,7 +60,8 @@ struct Entry {
 
 impl WriterLock {
     pub(crate) fn take(object: ObjectHandle, url: String, owner: &str) -> Result<Self, Error> {
-        let (owner, token) = (owner.replace('\n', " "), format!("{:016x}", rand::random::<u64>()));
+        let owner = owner.replace('\n', " ");
+        let token = format!("{:016x}", rand::random::<u64>());
         let state = Mutex::new(State { renewed_at: Instant::now(), failure: None });
         let holder = Arc::new(Holder { object, url, owner, token, state });
         let taking = Arc::clone(&holder);
@@ -196,7 +197,8 @@ impl Holder {
         };
         let text = String::from_utf8_lossy(&bytes);
         let mut lines = text.lines().map(str::to_owned);
-        let (owner, token) = (lines.next().unwrap_or_default(), lines.next().unwrap_or_default());
+        let owner = lines.next().unwrap_or_default();
+        let token = lines.next().unwrap_or_default();
         Ok(Some(Entry { owner, token, version: UpdateVersion { e_tag: meta.e_tag, version: meta.version } }))
     }
 

@@ -90,7 +90,8 @@ impl ObjectWriter {
 
     /// Returns `false` if the object exists.
     fn put_whole(&mut self) -> Result<bool, Error> {
-        let (object, bytes) = (self.object.clone(), Bytes::from(mem::take(&mut self.buffer)));
+        let object = self.object.clone();
+        let bytes = Bytes::from(mem::take(&mut self.buffer));
         request::run(async move { Ok(object.put(bytes, PutMode::Create).await?.is_some()) })
     }
 
@@ -112,7 +113,8 @@ impl ObjectWriter {
 
     fn has_same_content(&self) -> Result<bool, Error> {
         let mut reader = ObjectReader::open(self.object.clone(), self.key.as_deref())?;
-        let (mut digest, mut buffer) = (Context::new(&SHA256), vec![0; PIECE_LEN]);
+        let mut digest = Context::new(&SHA256);
+        let mut buffer = vec![0; PIECE_LEN];
         while let len @ 1.. = reader.read(&mut buffer)? {
             digest.update(&buffer[..len]);
         }

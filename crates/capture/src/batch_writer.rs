@@ -61,7 +61,8 @@ impl BatchWriter {
 
 /// Encodes a schema object for the store.
 pub fn schema_entry(object: &SchemaObject) -> SchemaEntry {
-    let (kind, schema_version) = (object.kind() as u8, SchemaVersion(object.schema_version));
+    let kind = object.kind() as u8;
+    let schema_version = SchemaVersion(object.schema_version);
     SchemaEntry { kind, id: object.id, schema_version, value: object.encode_to_vec().into() }
 }
 
@@ -87,7 +88,8 @@ fn put_snapshot(store: &Store, snapshot: &SchemaSnapshot, version: SchemaVersion
         |id| Ok::<_, Error>(store.schema_entry(id)?.and_then(|entry| SchemaObject::decode(entry.value).ok()));
     let stamped =
         |object| SchemaObject { schema_version: version.0, finished_ts: snapshot.ts.raw(), ..object };
-    let (mut part, mut bytes) = (Vec::new(), 0);
+    let mut part = Vec::new();
+    let mut bytes = 0;
     for object in snapshot.objects.iter().map(unpack) {
         let stored = newest.remove(&(object.kind, object.id)).map(read).transpose()?.flatten();
         if stored.is_none_or(|stored| stored.json != object.json || stored.parent_id != object.parent_id) {

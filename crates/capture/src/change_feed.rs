@@ -253,7 +253,8 @@ impl ChangeFeed {
         now: Duration,
     ) -> Result<(), Error> {
         if let Some(mismatch) = error.cluster_id_mismatch {
-            let (found, expected) = (ClusterId(mismatch.current), ClusterId(mismatch.request));
+            let found = ClusterId(mismatch.current);
+            let expected = ClusterId(mismatch.request);
             return Err(Error::WrongCluster { store, found, expected });
         }
         if let Some(cdcpb::Compatibility { required_version }) = error.compatibility {

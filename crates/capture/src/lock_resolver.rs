@@ -70,7 +70,8 @@ async fn find_outcome(
     loop {
         let outcome = match resolution.question().clone() {
             Question::Primary { rollback_if_not_exist, force_sync_commit } => {
-                let (primary, now) = (lock.primary_lock.to_vec(), pd.ts().await?);
+                let primary = lock.primary_lock.to_vec();
+                let now = pd.ts().await?;
                 let check = CheckTxnStatus {
                     primary,
                     start_ts,

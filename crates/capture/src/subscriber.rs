@@ -111,7 +111,8 @@ impl Subscriber {
 
     fn handle_inputs(&mut self, mut first: Option<Input>) -> Result<(), Error> {
         let now = self.started.elapsed();
-        let (mut bytes, mut has_resolved_ts) = (0, false);
+        let mut bytes = 0;
+        let mut has_resolved_ts = false;
         // The queue fills again in the meantime. Stop early, so that the records get their share of the time.
         while bytes < QUEUE_BYTES / 4 {
             let Some(input) = first.take().or_else(|| self.inputs.try_recv().ok()) else { break };
@@ -148,7 +149,9 @@ impl Subscriber {
     }
 
     fn execute(&mut self, action: Action, now: Duration) {
-        let (pd, tikv, sender) = (self.pd.clone(), self.tikv.clone(), self.sender.clone());
+        let pd = self.pd.clone();
+        let tikv = self.tikv.clone();
+        let sender = self.sender.clone();
         // Sending a result fails only if the subscriber is gone.
         match action {
             Action::Subscribe(request) => self.stream_to(request.store).subscribe(&request),
@@ -191,8 +194,9 @@ impl Subscriber {
                 channel.ok_or_else(|| Status::unavailable("PD does not know the store"))
             };
             let (requests, messages) = StoreStream::open(connect, self.pd.cluster_id(), store.method);
-            let (stream, sender, budget) =
-                (store.stream, self.sender.clone(), Arc::clone(&self.queue_budget));
+            let stream = store.stream;
+            let sender = self.sender.clone();
+            let budget = Arc::clone(&self.queue_budget);
             let receive = async move {
                 let mut messages = pin!(messages);
                 let status = loop {

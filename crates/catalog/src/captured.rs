@@ -205,7 +205,8 @@ mod tests {
     }
 
     fn changed_twice() -> CapturedTables {
-        let (mut captured, ts) = (CapturedTables::default(), CommitTs::new);
+        let mut captured = CapturedTables::default();
+        let ts = CommitTs::new;
         captured.switch_to(&list("Shop", "crm.c*").unwrap(), ts(10), ts(10));
         captured.switch_to(&list("shop", "crm.c*").unwrap(), ts(15), ts(16));
         captured.switch_to(&list("crm", "shop.orders").unwrap(), ts(20), ts(25));

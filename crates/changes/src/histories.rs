@@ -73,12 +73,14 @@ impl RowHistories {
         let Some(version) = self.versions.get(version_id) else { return Ok(()) };
         for (key, before, after) in version.changed_rows(&change.kind) {
             let hash = self.hasher.hash_one(&key) as usize;
-            let (byte, bit) = (&mut self.followed[hash / 8 % FILTER_BYTES], 1 << (hash % 8));
+            let byte = &mut self.followed[hash / 8 % FILTER_BYTES];
+            let bit = 1 << (hash % 8);
             if !follow && *byte & bit == 0 {
                 continue;
             }
             *byte |= bit;
-            let (start, out) = (self.buffer.len(), &mut self.buffer);
+            let start = self.buffer.len();
+            let out = &mut self.buffer;
             out.put_slice(&key);
             out.put_u64(record.commit_ts.raw());
             out.put_u64(record.start_ts.raw());
@@ -122,7 +124,8 @@ impl RowHistories {
     ) -> Result<(), E> {
         if !self.runs.is_empty() && !self.entries.is_empty() {
             self.write_run()?;
-            (self.buffer, self.entries) = (Vec::new(), Vec::new());
+            self.buffer = Vec::new();
+            self.entries = Vec::new();
         }
         self.sort();
         let mut last_key = Vec::new();

@@ -81,7 +81,8 @@ impl Merge {
     }
 
     fn read_key(&mut self, index: usize) -> io::Result<()> {
-        let (run, mut tag) = (&mut self.runs[index], [0]);
+        let run = &mut self.runs[index];
+        let mut tag = [0];
         if run.read(&mut tag)? > 0 {
             self.next_keys.push(Reverse((read_part(run)?, index, tag[0])));
         }

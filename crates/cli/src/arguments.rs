@@ -64,7 +64,8 @@ impl Arguments {
         args: impl IntoIterator<Item = OsString>,
     ) -> Result<Vec<String>, String> {
         let utf8 = |arg: OsString| arg.into_string().map_err(|arg| format!("{arg:?} is not UTF-8"));
-        let (mut words, mut args) = (Vec::new(), args.into_iter().peekable());
+        let mut words = Vec::new();
+        let mut args = args.into_iter().peekable();
         while let Some(word) = args.next().map(utf8).transpose()? {
             let Some(text) =
                 word.strip_prefix("--").or(word.strip_prefix('-')).filter(|text| !text.is_empty())

@@ -30,7 +30,8 @@ mod tests {
 
     #[test]
     fn each_cause_is_named_once() {
-        let (path, source) = ("pump.toml", || io::Error::other("disk full"));
+        let path = "pump.toml";
+        let source = || io::Error::other("disk full");
         for error in
             [Error::WithCause { path, source: source() }, Error::WithoutCause { path, source: source() }]
         {

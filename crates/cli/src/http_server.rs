@@ -69,7 +69,8 @@ async fn serve_connection(stream: TcpStream, handshake: Handshake, router: Route
         Some(Err(error)) => return tracing::warn!(address, error, "refused a connection"),
         None => return,
     };
-    let (caller, router) = (connection.connect_info(), TowerToHyperService::new(router));
+    let caller = connection.connect_info();
+    let router = TowerToHyperService::new(router);
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(caller);
         router.call(request)

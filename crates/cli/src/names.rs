@@ -2,7 +2,8 @@
 
 /// Splits a text at the separators that are not in backticks. A text with an odd number of backticks has no quotes.
 pub(crate) fn split_outside_backticks(text: &str, separator: char) -> Vec<&str> {
-    let (has_quotes, mut is_quoted) = (text.matches('`').count().is_multiple_of(2), false);
+    let has_quotes = text.matches('`').count().is_multiple_of(2);
+    let mut is_quoted = false;
     let is_separator = |c: char| {
         is_quoted ^= has_quotes && c == '`';
         c == separator && !is_quoted

@@ -63,7 +63,9 @@ fn table_row(flag: &Flag, scope: &str) -> String {
     let code = |text: &str| if text.is_empty() { String::new() } else { format!("`{}`", escaped(text)) };
     let name = if flag.name.is_empty() { String::new() } else { format!("`-{}`", flag.name) };
     let help = escaped(flag.help);
-    let (key, value, default) = (code(flag.key), escaped(flag.value_name), code(flag.default));
+    let key = code(flag.key);
+    let value = escaped(flag.value_name);
+    let default = code(flag.default);
     format!("| {name} | {key} | {value} | {default} | {help}{scope} |\n")
 }
 

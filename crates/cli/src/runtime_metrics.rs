@@ -74,8 +74,10 @@ impl Collector for RuntimeMetrics {
         // jemalloc updates its statistics only on request.
         let _ = epoch::advance();
         let as_gauge = |read: Result<usize, tikv_jemalloc_ctl::Error>| read.unwrap_or(0) as f64;
-        let (allocated, active) = (as_gauge(stats::allocated::read()), as_gauge(stats::active::read()));
-        let (resident, mapped) = (as_gauge(stats::resident::read()), as_gauge(stats::mapped::read()));
+        let allocated = as_gauge(stats::allocated::read());
+        let active = as_gauge(stats::active::read());
+        let resident = as_gauge(stats::resident::read());
+        let mapped = as_gauge(stats::mapped::read());
         let retained = as_gauge(stats::retained::read());
         let totals = AllocationTotals::read().unwrap_or_default();
         gauge("go_memstats_alloc_bytes", "Number of bytes allocated and still in use.", allocated);
@@ -159,11 +161,15 @@ impl AllocationTotals {
     ) -> Result<(), tikv_jemalloc_ctl::Error> {
         let mut allocations: Mib<[usize; 6]> = counter_names[0].name().mib()?;
         let mut frees: Mib<[usize; 6]> = counter_names[1].name().mib()?;
-        (allocations[2], frees[2]) = (ALL_ARENAS, ALL_ARENAS);
+        allocations[2] = ALL_ARENAS;
+        frees[2] = ALL_ARENAS;
         for class in 0..classes as usize {
-            (size_name[2], allocations[4], frees[4]) = (class, class, class);
+            size_name[2] = class;
+            allocations[4] = class;
+            frees[4] = class;
             let size: usize = size_name.read()?;
-            let (allocated, freed): (u64, u64) = (allocations.read()?, frees.read()?);
+            let allocated: u64 = allocations.read()?;
+            let freed: u64 = frees.read()?;
             self.allocations += allocated;
             self.frees += freed;
             self.bytes = self.bytes.saturating_add(allocated.saturating_mul(size as u64));

@@ -65,7 +65,8 @@ impl TikvClient {
         let mut attempts = attempts_for_locks();
         loop {
             let send = |mut store: Grpc<Channel>, region: &RegionInfo| {
-                let (context, version) = (Some(region.context()), read_ts.raw());
+                let context = Some(region.context());
+                let version = read_ts.raw();
                 let request = GetRequest { context, key: key.to_vec().into(), version };
                 async move { store.kv_get(request).await }
             };
@@ -164,7 +165,8 @@ impl TikvClient {
             if pair.key.as_ref() < last_key.as_slice()
                 || (!pairs.is_empty() && pair.key.as_ref() == last_key.as_slice())
             {
-                let (key, last_key) = (hex(&pair.key), hex(&last_key));
+                let key = hex(&pair.key);
+                let last_key = hex(&last_key);
                 let why = format!("the answer is not in order: key {key} after {last_key}");
                 return Err(Error::KeyRefused { call: CALL_NAME, key: hex(start), why });
             }
@@ -193,7 +195,8 @@ impl TikvClient {
             };
             debug!(call, key = %hex(key), last_error, "trying the region again");
             if !attempts.wait(min_pause).await {
-                let (key, waited) = (hex(key), attempts.elapsed());
+                let key = hex(key);
+                let waited = attempts.elapsed();
                 return Err(Error::RegionUnavailable { call, key, waited, last_error });
             }
         }
@@ -234,7 +237,8 @@ impl TikvClient {
                 }
             }
             Err(status) if status.code() == Code::Unimplemented => {
-                let (waited, status) = (Duration::ZERO, Box::new(status));
+                let waited = Duration::ZERO;
+                let status = Box::new(status);
                 Err(Error::CallFailed { call, endpoint: url, waited, status })
             }
             Err(status) => {

@@ -49,7 +49,8 @@ pub(crate) struct Axis {
 
 impl Axis {
     pub(crate) fn new(range: Range) -> Self {
-        let (first, last) = (range.after.ts().next().physical(), range.through.ts().physical());
+        let first = range.after.ts().next().physical();
+        let last = range.through.ts().physical();
         let span = last.saturating_sub(first) / 1000;
         let interval = step(span.div_ceil(MAX_COLUMNS).max(if span >= COUNTED_SPAN { 60 } else { 1 }));
         let mut end = start_of_interval(first, interval);

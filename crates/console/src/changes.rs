@@ -41,7 +41,8 @@ pub(crate) fn table_name(change: &RowChange) -> String {
 
 impl Change {
     pub(crate) fn new(transaction: &Transaction, change: &RowChange) -> Self {
-        let (columns, (kind, old, new)) = (&change.table.table.columns, images(change));
+        let columns = &change.table.table.columns;
+        let (kind, old, new) = images(change);
         let cells = html! {
             @for (index, column) in columns.iter().enumerate() {
                 @let [old, new] = [old, new].map(|row| row.and_then(|row| row.get(index)?.as_ref()));
@@ -88,10 +89,13 @@ fn value(value: Option<&Value>, column: &Column) -> Markup {
 impl Key {
     fn new(change: &RowChange, row: &Row) -> Option<Self> {
         let table = &change.table.table;
-        let (mut conditions, mut pairs) = (Vec::new(), Vec::new());
+        let mut conditions = Vec::new();
+        let mut pairs = Vec::new();
         for index in table.key_columns()? {
-            let (column, value) = (table.columns.get(index)?, row.get(index)?.as_ref()?);
-            let (name, text) = (&column.name, shown(value, column));
+            let column = table.columns.get(index)?;
+            let value = row.get(index)?.as_ref()?;
+            let name = &column.name;
+            let text = shown(value, column);
             let literal = match value {
                 _ if text == HIDDEN_VALUE => return None,
                 Value::Int(_) | Value::UInt(_) | Value::Decimal(_) | Value::Bit(_) => text.clone(),

@@ -98,7 +98,8 @@ fn of_accident(accident: &Accident, activity: &Activity, scope: &Scope) -> Findi
     let links = match kind {
         _ if *undone == Undone::Yes => html! {},
         AccidentKind::Delete | AccidentKind::Update => {
-            let (commit_ts, start_ts) = (record.commit_ts, record.start_ts);
+            let commit_ts = record.commit_ts;
+            let start_ts = record.start_ts;
             let mut known = activity.largest_transactions.iter().chain(&activity.largest_delete);
             let known = known.find(|other| (other.commit_ts, other.start_ts) == (commit_ts, start_ts));
             transaction_links(

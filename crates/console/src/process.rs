@@ -48,7 +48,8 @@ fn run(settings: Settings, clock: ClockHandle) -> anyhow::Result<()> {
 
 async fn serve(settings: Settings, clock: ClockHandle) -> anyhow::Result<()> {
     let signal = catch_signals()?;
-    let (host, port) = (settings.address.host.clone(), settings.address.port);
+    let host = settings.address.host.clone();
+    let port = settings.address.port;
     let listener = TcpListener::bind((host.as_str(), port)).await;
     let listener =
         listener.with_context(|| format!("cannot listen on {host}:{port}, choose another -addr"))?;

@@ -34,7 +34,8 @@ pub(crate) async fn run<T: Send + 'static>(
 ) -> anyhow::Result<(T, OwnedSemaphorePermit)> {
     let permit = Arc::clone(&console.queries).acquire_owned().await?;
     progress.send_replace(0.0);
-    let ((mut sender, answer), runtime) = (oneshot::channel(), Handle::current());
+    let (mut sender, answer) = oneshot::channel();
+    let runtime = Handle::current();
     tokio::task::spawn_blocking(move || {
         let result = runtime.block_on(async {
             tokio::select! {
@@ -65,7 +66,8 @@ pub(crate) fn respond(
     tokio::spawn(async move {
         let (head, tail) = frame.split_once(ANSWER).unwrap_or((&frame, ""));
         let _ = out.send(head.to_owned()).await;
-        let (started, (observer, progress)) = (Instant::now(), watch::channel(f64::NAN));
+        let started = Instant::now();
+        let (observer, progress) = watch::channel(f64::NAN);
         let mut answer = Box::pin(run(console, observer, query));
         let mut ticks = interval_at(started + PROGRESS_INTERVAL, PROGRESS_INTERVAL);
         let answer = loop {

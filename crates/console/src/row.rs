@@ -47,7 +47,8 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     let extent = Extent::read(console).await?;
     let (range, limited) = extent.limit(console, scope)?;
     let end = if scope.offset == 0 { usize::MAX } else { scope.offset };
-    let (mut last, mut seen) = (VecDeque::new(), 0);
+    let mut last = VecDeque::new();
+    let mut seen = 0;
     // The first DROP or TRUNCATE after the last change.
     let mut later_ddl = None;
     let command = Command::new(console, &limited)?;

@@ -193,7 +193,8 @@ fn exact_bound(text: &str, now: Ts) -> String {
 
 /// Reads a time as reparo does. None: the text is empty.
 pub(crate) fn moment(text: &str, now: Ts) -> anyhow::Result<Option<Ts>> {
-    let (zone, text) = (output_zone(), text.trim());
+    let zone = output_zone();
+    let text = text.trim();
     Ok(if text.is_empty() { None } else { Some(parse_ts(&with_date(text, &zone, now), &zone)?) })
 }
 

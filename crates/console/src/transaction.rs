@@ -26,7 +26,9 @@ pub(crate) async fn page(State(console): State<Arc<Console>>, Query(scope): Quer
 
 async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     ensure!(!scope.txn.trim().is_empty(), "choose a transaction on the page When");
-    let (mut shown, mut seen, mut tables) = (Vec::new(), 0, BTreeMap::<String, RowCounts>::new());
+    let mut shown = Vec::new();
+    let mut seen = 0;
+    let mut tables = BTreeMap::<String, RowCounts>::new();
     let end = scope.offset.saturating_add(PER_PAGE);
     let command = Command::new(console, scope)?;
     let each = |event: &Event| {

@@ -44,7 +44,8 @@ pub(crate) async fn page(State(console): State<Arc<Console>>, Query(scope): Quer
 async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     let extent = Extent::read(console).await?;
     let (range, limited) = extent.limit(console, scope)?;
-    let (mut entries, mut next) = (BTreeMap::new(), None);
+    let mut entries = BTreeMap::new();
+    let mut next = None;
     let command = Command::new(console, &limited)?;
     let each = |event: &Event| {
         // The next page starts at a commit_ts, so this one ends only between two.

@@ -109,7 +109,8 @@ fn seen(report: &UndoReport, scope: &Scope) -> Scope {
 }
 
 fn verdict(report: &UndoReport, scope: &Scope) -> Markup {
-    let (rows, checked) = (report.changed_rows(), text::time(report.conflicts_through.ts()));
+    let rows = report.changed_rows();
+    let checked = text::time(report.conflicts_through.ts());
     let tone = match (report.is_complete(), rows) {
         (true, 0) => Tone::Plain,
         (true, _) if !scope.overwrite && !scope.is_whole_history() => Tone::Good,

@@ -39,7 +39,8 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     let histogram = Histogram { interval: axis.interval, top: TOP };
     let command = Command::of_range(console, &limited);
     let activity = command.activity(histogram).await?;
-    let (peaks, counts) = (peaks::find(&activity), activity.summary.counts);
+    let peaks = peaks::find(&activity);
+    let counts = activity.summary.counts;
     Ok(html! {
         (extent.warning(range)) (remarks(&activity.summary))
         (findings::list(&activity, &peaks, &axis, scope))
@@ -74,7 +75,8 @@ fn zoom_links(extent: &Extent, range: Range, changed: Range, scope: &Scope) -> M
     let seconds =
         |range: Range| (range.after.ts().next().physical() / 1000, range.through.ts().physical() / 1000 + 1);
     let (start, end) = seconds(range);
-    let (span, newest) = (end.saturating_sub(start), seconds(extent.range).1);
+    let span = end.saturating_sub(start);
+    let newest = seconds(extent.range).1;
     let link = |label: &str, key: &str, start: u64, end: u64| {
         let [after, through] =
             [start, end].map(|seconds| CommitTs::from(Ts::compose(seconds * 1000, 0).prev()));
@@ -91,7 +93,8 @@ fn zoom_links(extent: &Extent, range: Range, changed: Range, scope: &Scope) -> M
         let href = (shown != range && !shown.is_empty()).then(|| target.href("/"));
         html! { a.button href=[href] data-key=(key) { (label) } }
     };
-    let (step, third) = (span.div_ceil(2), span / 3);
+    let step = span.div_ceil(2);
+    let third = span / 3;
     html! {
         div.actions {
             span.group {

@@ -46,7 +46,8 @@ impl Connection {
     async fn log_changed_values(&mut self, sql: &str) -> sqlx::Result<()> {
         let mut messages = Vec::new();
         for row in self.fetch_once("SHOW WARNINGS").await? {
-            let (level, code): (String, u32) = (row.try_get_unchecked(0)?, row.try_get_unchecked(1)?);
+            let level: String = row.try_get_unchecked(0)?;
+            let code: u32 = row.try_get_unchecked(1)?;
             let is_changed_value =
                 code != NO_DEFAULT_VALUE && (REFUSED_VALUE.contains(&code) || CHANGED_BY_DDL.contains(&code));
             if level == "Warning" && is_changed_value {

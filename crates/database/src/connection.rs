@@ -231,7 +231,8 @@ impl Connection {
             if let Some(writer) = &self.writer {
                 writer.admit(&mut session).await?;
             }
-            (self.session, self.last_session_id) = (Some(session), Some(id));
+            self.session = Some(session);
+            self.last_session_id = Some(id);
         }
         match self.session.as_mut() {
             Some(session) => Ok(session),

@@ -92,8 +92,13 @@ pub fn table_definition(name: &str, columns: TextRows, indexes: TextRows) -> Opt
 fn column(offset: usize, row: Vec<String>) -> Column {
     let mut row = row.into_iter();
     let mut next = || row.next().unwrap_or_default();
-    let (name, data_type, column_type, nullable, extra, charset, collate) =
-        (next(), next(), next(), next(), next(), next(), next());
+    let name = next();
+    let data_type = next();
+    let column_type = next();
+    let nullable = next();
+    let extra = next();
+    let charset = next();
+    let collate = next();
     let (numbers, elems) = type_arguments(&column_type);
     let column_type = column_type.to_ascii_lowercase();
     let mut flags = 0;
@@ -108,7 +113,8 @@ fn column(offset: usize, row: Vec<String>) -> Column {
     }
     let generated = extra.to_ascii_uppercase().contains("GENERATED") && !extra.contains("DEFAULT_GENERATED");
     let tp = type_code(&data_type.to_ascii_lowercase());
-    let (first, second) = (numbers.first().copied().unwrap_or(-1), numbers.get(1).copied().unwrap_or(-1));
+    let first = numbers.first().copied().unwrap_or(-1);
+    let second = numbers.get(1).copied().unwrap_or(-1);
     let (flen, decimal) = match tp {
         tp::DATETIME | tp::TIMESTAMP | tp::DURATION => (-1, first),
         _ => (first, second),
@@ -137,7 +143,8 @@ fn column(offset: usize, row: Vec<String>) -> Column {
 
 /// Returns the numbers and the names in the parentheses of a type, such as `decimal(10,2)` or `enum('a','it''s')`.
 pub fn type_arguments(column_type: &str) -> (Vec<i64>, Vec<String>) {
-    let (mut numbers, mut names) = (Vec::new(), Vec::new());
+    let mut numbers = Vec::new();
+    let mut names = Vec::new();
     for token in tokens(column_type).skip_while(|token| !token.is_symbol('(')) {
         match token.kind {
             TokenKind::Text => names.push(unquoted_text(token.text)),

@@ -56,7 +56,9 @@ impl ServerState {
             _ if DbKind::of_version(get("version")) == DbKind::TiDb => TIDB_NAME.to_owned(),
             Some(cluster) => cluster.to_owned(),
             None => {
-                let (host, port, id) = (get("hostname"), get("port"), get("server_id"));
+                let host = get("hostname");
+                let port = get("port");
+                let id = get("server_id");
                 format!("{host}:{port} (server_id {id}{})", get("server_uuid"))
             }
         };
@@ -88,7 +90,8 @@ impl ServerInstance {
     /// Checks that a new connection leads to a server that has all acknowledged rows. Nothing may be written to any
     /// other: a row progress or an intent there would claim that the lost rows are applied.
     pub(crate) async fn check(&self, connection: &mut MySqlConnection) -> sqlx::Result<()> {
-        let (initial, current) = (&self.initial, ServerState::of(connection).await?);
+        let initial = &self.initial;
+        let current = ServerState::of(connection).await?;
         if current.name != initial.name {
             return Err(LostCommits::error(format!("{} was replaced by {}", initial.name, current.name)));
         }

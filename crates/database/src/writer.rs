@@ -42,7 +42,8 @@ impl Writer {
         let row = sqlx::raw_sql(AssertSqlSafe(format!("SELECT UUID(), {VERSION}")))
             .fetch_one(&mut *session)
             .await?;
-        let (id, version): (String, String) = (row.try_get_unchecked(0)?, row.try_get_unchecked(1)?);
+        let id: String = row.try_get_unchecked(0)?;
+        let version: String = row.try_get_unchecked(1)?;
         // The name of a lock has at most 64 characters.
         let prefix =
             format!("'tidb_binlog ', LEFT(SHA2({}, 256), 24)", literal::text(&format!("{table}{cluster}")));

@@ -33,7 +33,8 @@ pub fn add_to_toml(text: &str) -> String {
 /// # Errors
 /// When it does not match.
 pub fn verify(file: &[u8]) -> Result<(), Mismatch> {
-    let (mut stored, mut computed) = (None, 0);
+    let mut stored = None;
+    let mut computed = 0;
     for line in file.split_inclusive(|byte| *byte == b'\n') {
         match [JSON_START, TOML_START].iter().find_map(|start| line.strip_prefix(start.as_bytes())) {
             Some(rest) => stored = Some(rest),
@@ -52,7 +53,8 @@ mod tests {
 
     #[test]
     fn an_edited_file_is_accepted_only_without_its_checksum() {
-        let (json, toml) = ("{\n  \"a\": \"one\"\n}", "a = \"one\"\n");
+        let json = "{\n  \"a\": \"one\"\n}";
+        let toml = "a = \"one\"\n";
         for (plain, file) in [(json, add_to_json(json)), (toml, add_to_toml(toml))] {
             assert_eq!(verify(file.as_bytes()), Ok(()));
             assert_eq!(verify(file.replace("one", "two").as_bytes()), Err(Mismatch));

@@ -98,7 +98,8 @@ mod tests {
     #[test]
     fn who_reads_keeps_writers_out_and_changes_nothing() {
         let dir = tempfile::tempdir().unwrap();
-        let (path, inner) = (dir.path().join("data"), dir.path().join("data/binlog"));
+        let path = dir.path().join("data");
+        let inner = dir.path().join("data/binlog");
         fs::create_dir_all(&inner).unwrap();
         ReadLock::take(&path).unwrap();
         assert_eq!(fs::read_dir(&path).unwrap().count(), 1, "no lock file is made");
@@ -107,7 +108,8 @@ mod tests {
             assert!(matches!(ReadLock::take(dir), Err(DirLockError::InUse(_))), "{dir:?}");
         }
         drop(writer);
-        let (_one, _two) = (ReadLock::take(&path).unwrap(), ReadLock::take(&inner).unwrap());
+        let _one = ReadLock::take(&path).unwrap();
+        let _two = ReadLock::take(&inner).unwrap();
         assert!(matches!(DirLock::take(&path), Err(DirLockError::InUse(_))));
     }
 }

@@ -217,7 +217,8 @@ impl Archiver {
             self.objects.push(Listed { name, size: 0 });
             manifest.schema.name = name.to_string();
         }
-        (manifest.schema.version, manifest.schema.sha256) = (history.version, history.sha256);
+        manifest.schema.version = history.version;
+        manifest.schema.sha256 = history.sha256;
         Ok(())
     }
 

@@ -43,7 +43,9 @@ impl Catalog {
     pub(crate) fn new(manifest: Manifest, mut objects: Vec<Listed>) -> Self {
         objects.sort();
         objects.dedup_by_key(|object| object.name);
-        let (range, mut segments, mut holes) = (manifest.range, Vec::new(), Vec::new());
+        let range = manifest.range;
+        let mut segments = Vec::new();
+        let mut holes = Vec::new();
         let mut position = range.after;
         // A crash between a segment and its manifest leaves segments that overlap. All have the right records.
         for object in objects.iter().filter(|object| object.name.kind.is_segment()) {

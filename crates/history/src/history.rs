@@ -118,7 +118,8 @@ impl History {
     /// The position from which archives need the schema history. Each upload takes the whole history from the store. So this
     /// includes archives that are turned off, because they may be turned on again.
     pub fn schema_needed_after(&self) -> CommitTs {
-        let (url, limit) = (self.archive_url(), self.store.safe_point().ts().minus_millis(PAUSE_MILLIS));
+        let url = self.archive_url();
+        let limit = self.store.safe_point().ts().minus_millis(PAUSE_MILLIS);
         let ranges = self.remembered_ranges().into_iter();
         let needed =
             ranges.filter(|(other, range)| Some(other) == url.as_ref() || range.through.ts() > limit);

@@ -71,7 +71,8 @@ impl HistoryScan {
     }
 
     fn open_part(&mut self) -> Result<Part, Error> {
-        let (history, selection) = (&self.snapshot.history, self.selection.clone());
+        let history = &self.snapshot.history;
+        let selection = self.selection.clone();
         let mut range = self.remaining;
         let part = if range.after >= self.snapshot.stored_after {
             let scan =
@@ -163,8 +164,8 @@ impl Segments {
         if let Some(next) =
             next.filter(|_| reads_ahead && segment.name.through < range.through).filter(is_needed)
         {
-            let (archive, thread) =
-                (Arc::clone(&self.archive), std::thread::Builder::new().name("download".to_owned()));
+            let archive = Arc::clone(&self.archive);
+            let thread = std::thread::Builder::new().name("download".to_owned());
             self.next =
                 thread.spawn(move || archive.cache.download_segment(next)).ok().map(|thread| (next, thread));
         }

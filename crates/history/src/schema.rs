@@ -32,7 +32,8 @@ impl SchemaHistory {
     /// Reads the entries only if they are not those of `earlier`. A stored entry never changes.
     pub(crate) fn of(store: &Store, earlier: Option<Self>) -> Result<Self, Error> {
         // Read the version first, so that the entries include everything up to it.
-        let (version, ids) = (store.schema_version(), store.schema_ids(SchemaVersion(-1))?);
+        let version = store.schema_version();
+        let ids = store.schema_ids(SchemaVersion(-1))?;
         let sha256 = match earlier {
             Some(earlier) if earlier.ids == ids => earlier.sha256,
             _ => encode(store, &ids, |_| Ok(()))?,
@@ -55,7 +56,8 @@ fn encode(
     ids: &[SchemaId],
     mut write: impl FnMut(&[u8]) -> Result<(), binlog_bucket::Error>,
 ) -> Result<String, Error> {
-    let (mut checksum, mut bytes) = (Sha256::new(), Vec::new());
+    let mut checksum = Sha256::new();
+    let mut bytes = Vec::new();
     for entry in ids.iter().filter_map(|id| store.schema_entry(*id).transpose()) {
         bytes.clear();
         prost::encoding::bytes::encode(OBJECTS_FIELD, &entry?.value, &mut bytes);
@@ -66,7 +68,8 @@ fn encode(
 }
 
 pub(crate) fn download(bucket: &Bucket, file: &SchemaFile) -> Result<Vec<SchemaEntry>, Error> {
-    let (compressed, mut bytes) = (bucket.read(&file.name)?, Vec::new());
+    let compressed = bucket.read(&file.name)?;
+    let mut bytes = Vec::new();
     let read = GzDecoder::new(&compressed[..]).take(MAX_BYTES).read_to_end(&mut bytes);
     if read.is_err() || sha256(&bytes) != file.sha256 {
         return Err(Error::unusable(bucket, &file.name, "its checksum does not match"));

@@ -176,7 +176,8 @@ impl FileBuilder {
     /// Ends the current record: adds its rows to the counts.
     pub(crate) fn finish_record(&mut self, id: RecordId) {
         if let Some(block) = &mut self.block {
-            let (start, end) = (id.start_ts.ts().physical(), id.commit_ts.ts().physical());
+            let start = id.start_ts.ts().physical();
+            let end = id.commit_ts.ts().physical();
             block.finish_transaction(end.saturating_sub(start));
         }
     }
@@ -309,7 +310,8 @@ impl OpenBlock {
     }
 
     fn finish_transaction(&mut self, millis: u64) {
-        let (mut rows, mut deleted) = (0, 0);
+        let mut rows = 0;
+        let mut deleted = 0;
         for (number, changed) in std::mem::take(&mut self.transaction) {
             let table_rows = changed.inserted + changed.updated + changed.deleted;
             if !changed.is_system {

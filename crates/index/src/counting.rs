@@ -100,8 +100,9 @@ impl CountedBlock<'_> {
         let exactly = |number: u64| Maximum { at_least: number, at_most: number };
         if self.selects_user_tables() {
             let BlockCounts { most_rows, most_deleted, longest_millis, .. } = self.counts;
-            let (rows, deleted, millis) =
-                (exactly(*most_rows), exactly(*most_deleted), exactly(*longest_millis));
+            let rows = exactly(*most_rows);
+            let deleted = exactly(*most_deleted);
+            let millis = exactly(*longest_millis);
             return BlockMaxima { first, rows, deleted, millis };
         }
         let selected = self.selected_tables();

@@ -210,7 +210,8 @@ impl Decoder {
         if complete < needed {
             return Ok(false);
         }
-        let (mut databases, mut changed) = (Vec::new(), HashSet::new());
+        let mut databases = Vec::new();
+        let mut changed = HashSet::new();
         for id in self.store.schema_ids(self.loaded_version)? {
             match ObjectKind::try_from(i32::from(id.kind)) {
                 Ok(ObjectKind::Database) => databases.extend(self.store.schema_entry(id)?),

@@ -137,7 +137,8 @@ impl Indexer {
     ) -> Result<Option<UnfinishedFile>, Error> {
         let safe_point = self.store.safe_point();
         self.directory.remove_files(|range| range.through <= safe_point)?;
-        let (mut after, mut limit) = (safe_point, CommitTs::MAX);
+        let mut after = safe_point;
+        let mut limit = CommitTs::MAX;
         for file in self.directory.files()? {
             if file.range.after > after {
                 limit = file.range.after;

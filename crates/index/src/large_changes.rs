@@ -43,8 +43,9 @@ impl LargeChanges {
     ) {
         for (position, number) in block.table_numbers().enumerate() {
             let of = |list: &[u64]| value(list, position);
-            let (rows, deleted, updated) =
-                (of(&counts.table_most_rows), of(&counts.table_most_deleted), of(&counts.updated));
+            let rows = of(&counts.table_most_rows);
+            let deleted = of(&counts.table_most_deleted);
+            let updated = of(&counts.updated);
             let updated_at_least = rows.saturating_sub(of(&counts.inserted).saturating_add(deleted));
             for (kind, lower, upper) in [
                 (AccidentKind::Delete, deleted, deleted),

@@ -129,7 +129,8 @@ impl Plan {
         if self.selection.tables.allows(&table.database, &table.name) {
             return self.selection.rows_of(table);
         }
-        let (store, tables) = (&self.store, &self.selection.tables);
+        let store = &self.store;
+        let tables = &self.selection.tables;
         let had_wanted_name = *self.wanted_tables.entry(table.id).or_insert_with(|| {
             table_names(store, table.id).map_or(true, |names| {
                 names.is_empty() || names.iter().any(|(database, table)| tables.allows(database, table))
@@ -186,7 +187,8 @@ impl Plan {
             let end = open.file.range().through.min(through);
             return Step { through: end, is_read: false, skipped_bytes: 0, ends_file: true };
         };
-        let (end, bytes) = (CommitTs::new(block.through), block.bytes);
+        let end = CommitTs::new(block.through);
+        let bytes = block.bytes;
         let needs_reading = match &self.selection.counting {
             Some(counting) => !open.count(index, remaining, counting, &self.read_blocks),
             None => match open.may_match(index) {

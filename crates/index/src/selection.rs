@@ -63,7 +63,8 @@ impl Selection {
         let pairs = |patterns: Vec<wire::TablePattern>| -> Vec<(String, String)> {
             patterns.into_iter().map(|pattern| (pattern.database, pattern.table)).collect()
         };
-        let (do_tables, ignored_tables) = (pairs(tables.do_tables), pairs(tables.ignored_tables));
+        let do_tables = pairs(tables.do_tables);
+        let ignored_tables = pairs(tables.ignored_tables);
         let tables =
             TableFilter::new(&tables.do_databases, &do_tables, &tables.ignored_databases, &ignored_tables)
                 .map_err(|error| format!("bad table pattern: {error}"))?;

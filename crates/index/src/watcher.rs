@@ -50,7 +50,8 @@ impl AccidentWatcher {
     /// Starts shortly before the watermark. The index tells what was usual until then.
     pub fn new(store: Store, directory: IndexDirectory) -> Self {
         let start = earlier(store.watermark(), REREAD_MILLIS).max(store.safe_point());
-        let (mut changes, mut detector) = (LargeChanges::default(), Detector::default());
+        let mut changes = LargeChanges::default();
+        let mut detector = Detector::default();
         let files = directory.files().unwrap_or_default();
         let files = files.iter().filter(|name| name.range.through > earlier(start, PERIOD_MILLIS));
         for file in files.filter_map(|name| directory.open(name).ok()) {

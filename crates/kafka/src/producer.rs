@@ -132,7 +132,9 @@ impl Producer {
                 },
             };
             self.has_failure = true;
-            let (topic, commit_ts, bytes) = (self.topic.clone(), first.commit_ts, first.size);
+            let topic = self.topic.clone();
+            let commit_ts = first.commit_ts;
+            let bytes = first.size;
             return Err(match failure {
                 Failure::TooLarge { setting } => Error::TooLarge { topic, commit_ts, bytes, setting },
                 Failure::Other(reason) => {

@@ -173,7 +173,8 @@ impl Report {
 }
 
 fn disk(disk: &Disk) -> Markup {
-    let (available, capacity) = (disk.space.available, disk.space.capacity);
+    let available = disk.space.available;
+    let capacity = disk.space.capacity;
     let (tone, note) = match disk.room() {
         0 => (Tone::Bad, Some("full")),
         room if room < capacity / 10 => (Tone::Warning, Some("nearly full")),

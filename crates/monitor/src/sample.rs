@@ -44,7 +44,8 @@ impl<T: Clone> Sample<T> {
             *self.problem.lock() = Some(format!("Cannot read {what}, so its figures are out of date: {why}"));
         };
         loop {
-            let (mut reading, start) = (pin!(read()), Instant::now());
+            let mut reading = pin!(read());
+            let start = Instant::now();
             let result = loop {
                 match timeout(INTERVAL, &mut reading).await {
                     Ok(result) => break result,

@@ -182,7 +182,8 @@ impl MergedStream {
         let pump_budget = (self.options.memory_budget / members.max(1)).max(MIN_PUMP_BUDGET);
         self.pull_tasks.values().for_each(|task| task.memory_budget.set_limit(pump_budget));
         for FeedMember { id, feed, replica_gaps } in feeds {
-            let (id, is_replica) = (self.unused_id(&id), replica_gaps.is_some());
+            let id = self.unused_id(&id);
+            let is_replica = replica_gaps.is_some();
             let after = if is_replica { self.merge.add_replica(&id) } else { self.merge.add_member(&id) };
             let member = Member { id: id.clone(), host: "its directory".to_owned(), is_replica };
             let receiver = self.new_receiver(member, after, None, pump_budget);

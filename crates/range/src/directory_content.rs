@@ -29,7 +29,8 @@ impl DirectoryContent {
     /// # Errors
     /// [`Error::InvalidSettings`] if it has no binlogs. The message names its subdirectories that have some.
     pub(crate) fn of(dir: &Path) -> Result<Self, Error> {
-        let (name, refuse) = (dir.display(), |text: String| Err(Error::InvalidSettings(text)));
+        let name = dir.display();
+        let refuse = |text: String| Err(Error::InvalidSettings(text));
         let location = Location::new(dir).map_err(|error| Error::InvalidSettings(error.to_string()))?;
         if location.bucket().is_some() {
             return Self::of_bucket(&location);

@@ -61,7 +61,8 @@ pub(crate) fn check_names(required: &RequiredNames, known: &BTreeSet<TableName>)
     let databases = required.databases.iter().map(|name| ("-db", (name.as_str(), "")));
     let is_literal = |(database, table): (&str, &str)| !database.starts_with('~') && !table.starts_with('~');
     for (flag, (database, table)) in tables.chain(databases).filter(|(_, name)| is_literal(*name)) {
-        let (database_pattern, table_pattern) = (wildcard_pattern(database), wildcard_pattern(table));
+        let database_pattern = wildcard_pattern(database);
+        let table_pattern = wildcard_pattern(table);
         let filter = match table {
             "" => TableFilter::new(&[database_pattern], &[], &[], &[]),
             _ => TableFilter::new(&[], &[(database_pattern, table_pattern)], &[], &[]),

@@ -77,7 +77,8 @@ impl RangeReader {
     }
 
     fn new(source: EventSource, position: CommitTs) -> Self {
-        let (renames, totals) = (Renames::default(), Arc::default());
+        let renames = Renames::default();
+        let totals = Arc::default();
         RangeReader {
             source,
             position,

@@ -39,16 +39,20 @@ fn write_with(out: &mut dyn Write, event: &Event, field: fn(&str) -> String) -> 
             let head = head(txn.commit_ts, txn.start_ts);
             for (sequence, change) in numbered(txn) {
                 let (kind, old, new) = images(change);
-                let (schema, table) = (field(&change.table.schema), field(&change.table.table.name));
+                let schema = field(&change.table.schema);
+                let table = field(&change.table.table.name);
                 for (at, column) in change.table.table.columns.iter().enumerate() {
                     let value = |row: Option<&'_ Row>| row.and_then(|row| row.get(at)?.clone());
-                    let (old, new) = (value(old), value(new));
+                    let old = value(old);
+                    let new = value(new);
                     if old.is_none() && new.is_none() {
                         continue;
                     }
                     let text =
                         |value: Option<Value>| value.map(|v| of(&v, column, field)).unwrap_or_default();
-                    let (old, new, ty) = (text(old), text(new), column.ty.name());
+                    let old = text(old);
+                    let new = text(new);
+                    let ty = column.ty.name();
                     let name = field(&column.name);
                     writeln!(out, "{head},{sequence},{kind},{schema},{table},{name},{ty},{old},{new}")?;
                 }
@@ -95,8 +99,11 @@ mod tests {
     fn a_spreadsheet_gets_no_formula() {
         let Event::Transaction(mut transaction) = update() else { unreachable!() };
         let ChangeKind::Update { before, after } = &mut transaction.changes[0].kind else { unreachable!() };
-        (before[1], after[2]) = (Some(Value::Int(-7)), Some(Value::Text("=1+1".into())));
-        let (event, mut plain, mut safe) = (Event::Transaction(transaction), Vec::new(), Vec::new());
+        before[1] = Some(Value::Int(-7));
+        after[2] = Some(Value::Text("=1+1".into()));
+        let event = Event::Transaction(transaction);
+        let mut plain = Vec::new();
+        let mut safe = Vec::new();
         write(&mut plain, &event).unwrap();
         write_for_spreadsheets(&mut safe, &event).unwrap();
         let [plain, safe] = [plain, safe].map(|bytes| String::from_utf8(bytes).unwrap());

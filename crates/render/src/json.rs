@@ -14,8 +14,9 @@ use crate::value::{hex, images, numbered, shown};
 pub(crate) fn write(out: &mut dyn Write, event: &Event) -> io::Result<()> {
     match event {
         Event::Ddl(ddl) => {
-            let (head, schema, query) =
-                (head(ddl.commit_ts, ddl.start_ts), quoted(&ddl.schema), quoted(&ddl.query));
+            let head = head(ddl.commit_ts, ddl.start_ts);
+            let schema = quoted(&ddl.schema);
+            let query = quoted(&ddl.query);
             writeln!(out, r#"{head},"type":"ddl","database":{schema},"query":{query}}}"#)
         }
         Event::Transaction(txn) => {
@@ -23,7 +24,8 @@ pub(crate) fn write(out: &mut dyn Write, event: &Event) -> io::Result<()> {
             for (sequence, change) in numbered(txn) {
                 let (kind, old, new) = images(change);
                 let table = &change.table;
-                let (schema, name) = (quoted(&table.schema), quoted(&table.table.name));
+                let schema = quoted(&table.schema);
+                let name = quoted(&table.table.name);
                 let mut line = format!(
                     r#"{head},"sequence":{sequence},"type":"{kind}","database":{schema},"table":{name}"#
                 );

@@ -59,8 +59,10 @@ fn an_insert_prints_as_the_original_prints_it() {
 
 #[test]
 fn updates_show_both_values_and_unbound_columns_none() {
-    let (mut before, mut after) = (row(1, "a"), row(1, "b"));
-    (before[5], after[5]) = (None, None);
+    let mut before = row(1, "a");
+    let mut after = row(1, "b");
+    before[5] = None;
+    after[5] = None;
     let expected = "schema: test; table: t1; type: Update\nid(int): 1 => 1\nv(varchar): a => b\nt(text): [97] => [98]\n\
                     n(int): <nil> => <nil>\ne(enum): 2 => 2\n";
     assert_eq!(printed(&[transaction(vec![ChangeKind::Update { before, after }])]), expected);

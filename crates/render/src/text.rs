@@ -36,7 +36,8 @@ fn line(change: &RowChange) -> String {
     let mut columns = Vec::new();
     for (at, column) in table.columns.iter().enumerate() {
         let value = |row: Option<&Vec<Option<Value>>>| row.and_then(|row| row.get(at)?.clone());
-        let (old, new) = (value(old), value(new));
+        let old = value(old);
+        let new = value(new);
         match (old, new) {
             (Some(old), Some(new)) if old != new => {
                 columns.push(format!(

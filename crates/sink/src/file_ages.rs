@@ -95,7 +95,8 @@ mod tests {
 
     #[test]
     fn files_age_only_while_the_drainer_runs() {
-        let (dir, start) = (tempfile::tempdir().unwrap(), Instant::now());
+        let dir = tempfile::tempdir().unwrap();
+        let start = Instant::now();
         let open = |index| FileAges::open(dir.path().join(FILE_NAME), 24 * HOUR, index);
         // Three files exist already, and each hour completes another one.
         let mut ages = open(3);

@@ -139,10 +139,14 @@ mod tests {
 
     #[test]
     fn a_checkpoint_is_durable_only_after_its_upload() {
-        let (store, spool) = (S3Server::start(), tempfile::tempdir().unwrap());
-        let (dir, zone, clock) = (spool.path().to_owned(), TimeZone::UTC, SystemClock::handle());
+        let store = S3Server::start();
+        let spool = tempfile::tempdir().unwrap();
+        let dir = spool.path().to_owned();
+        let zone = TimeZone::UTC;
+        let clock = SystemClock::handle();
         let options = WriterOptions { dir, max_file_bytes: u64::MAX, zone, clock };
-        let (url, owner) = (store.url("files").parse().unwrap(), "the test".to_owned());
+        let url = store.url("files").parse().unwrap();
+        let owner = "the test".to_owned();
         let upload = UploadOptions { url, owner, object_bytes: u64::MAX, object_age: Duration::MAX };
         let mut writer = FileWriter::open(options, Some(upload), None).unwrap();
         let at = |ts, consistent| Checkpoint {

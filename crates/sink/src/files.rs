@@ -56,7 +56,9 @@ impl FileSink {
         let open = move || {
             let savepoint = FileCheckpoint::new(&destination.savepoint);
             let saved = savepoint.load()?;
-            let (dir, zone, clock) = (destination.dir.clone(), TimeZone::system(), SystemClock::handle());
+            let dir = destination.dir.clone();
+            let zone = TimeZone::system();
+            let clock = SystemClock::handle();
             let options = WriterOptions { dir, max_file_bytes: MAX_FILE_BYTES, zone, clock };
             // A savepoint with the commit_ts 0 is no checkpoint, but it shows that no record was synced.
             let at_zero = destination.savepoint.exists().then_some(CommitTs::ZERO);
@@ -149,7 +151,8 @@ impl FileSink {
             Ok((durable, ages))
         };
         let (durable, ages) = self.with_writer(save).await?;
-        (self.checkpoint, self.ages) = (durable.or(self.checkpoint), ages);
+        self.checkpoint = durable.or(self.checkpoint);
+        self.ages = ages;
         Ok(())
     }
 

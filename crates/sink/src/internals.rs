@@ -54,7 +54,8 @@ pub struct Jobs {
 impl Jobs {
     /// Continues after a run that has saved `earlier_progress`.
     pub fn new(earlier_progress: SavedProgress) -> Self {
-        let (dialect, version) = (Dialect::new(DbKind::MariaDb, HashSet::new()), String::new());
+        let dialect = Dialect::new(DbKind::MariaDb, HashSet::new());
+        let version = String::new();
         let server = Server { dialect, version, max_statement_bytes: MAX_BYTES, max_packet_bytes: MAX_BYTES };
         Jobs { server, scheduler: Scheduler::new(0), earlier_progress }
     }

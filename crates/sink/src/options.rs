@@ -107,7 +107,8 @@ mod tests {
     #[test]
     fn an_ipv6_address_has_brackets() {
         let text = |host: &str| {
-            let (host, user) = (host.to_owned(), "root".to_owned());
+            let host = host.to_owned();
+            let user = "root".to_owned();
             MySqlDestination { host, port: 4000, user, ..MySqlDestination::default() }.to_string()
         };
         assert_eq!((text("::1"), text("db")), ("root@[::1]:4000".to_owned(), "root@db:4000".to_owned()));

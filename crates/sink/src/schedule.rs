@@ -210,7 +210,8 @@ impl<J> Scheduler<J> {
         let id = self.next_job_id;
         self.next_job_id += 1;
         let mut blockers: HashSet<JobId> = self.last_global_claim.into_iter().collect();
-        let (mut table_indexes, mut conflict_keys) = (Vec::new(), Vec::new());
+        let mut table_indexes = Vec::new();
+        let mut conflict_keys = Vec::new();
         match claim {
             Claim::Rows(name, keys) => {
                 let index = self.table_index(&name);

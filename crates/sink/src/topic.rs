@@ -46,7 +46,8 @@ impl TopicSink {
     pub(crate) async fn open(destination: TopicDestination, options: &SinkOptions) -> Result<Self, Error> {
         let (store, checkpoint) = match &options.checkpoint_destination {
             Some(server) => {
-                let (mut table, mut connection) = (CheckpointTable::new(options), Connection::new(server));
+                let mut table = CheckpointTable::new(options);
+                let mut connection = Connection::new(server);
                 table.create_tables(&mut connection).await?;
                 let (checkpoint, _) = table.load(&mut connection).await?;
                 (CheckpointStore::Table(Box::new((table, connection))), checkpoint)

@@ -79,7 +79,8 @@ pub async fn copy_names(target: &CopyTarget<'_>, tables: &[SourceTable]) -> Resu
     };
     let mut names = Vec::new();
     for source in tables {
-        let (schema, table) = (&copy_schema(target, source), &source.definition.table.name);
+        let schema = &copy_schema(target, source);
+        let table = &source.definition.table.name;
         if let Some(session) = &mut session
             && session.has_table(schema, table).await.map_err(Error::copy)?
         {
@@ -119,7 +120,8 @@ impl CopyWriter {
             execute(&mut session, &format!("DROP TABLE IF EXISTS {quoted_name}")).await?;
             if !session.is_sqlite() {
                 let statement = copy_statement(&source.create_statement, &quoted_name).ok_or_else(|| {
-                    let (statement, why) = (source.create_statement.clone(), "it has an unknown form".into());
+                    let statement = source.create_statement.clone();
+                    let why = "it has an unknown form".into();
                     Error::CopyNotCreated { statement, why }
                 })?;
                 execute(&mut session, &statement).await?;
@@ -231,7 +233,8 @@ impl CopyWriter {
         }
         if self.session.is_sqlite() {
             let renames = self.copies.iter().map(|copy| {
-                let (before, after) = (copy.incomplete.clone(), copy.complete.clone());
+                let before = copy.incomplete.clone();
+                let after = copy.complete.clone();
                 SchemaChange::RenameTable { before, after }
             });
             let renames = renames.collect();
@@ -306,7 +309,8 @@ impl CopyWriter {
     }
 
     fn log_progress(&self) {
-        let (written, expected) = (self.written_rows, self.expected_rows.max(self.written_rows));
+        let written = self.written_rows;
+        let expected = self.expected_rows.max(self.written_rows);
         let left = time_left(self.started_at.elapsed(), written, expected);
         tracing::info!("{written} of about {expected} rows are written{left}");
     }

@@ -28,7 +28,8 @@ pub async fn read_before_drops(
         }
     };
     let Some(job) = jobs.iter().min_by_key(|job| job.start_ts()) else { return Ok(Some(moment)) };
-    let (mut whole, mut hidden) = (job.start_ts().raw(), moment.raw());
+    let mut whole = job.start_ts().raw();
+    let mut hidden = moment.raw();
     while whole + 1 < hidden {
         let middle = whole.midpoint(hidden);
         let is_readable = reader.read_at(CommitTs::new(middle)).await?;

@@ -342,7 +342,8 @@ mod tests {
             server.sql("DELETE FROM d.t WHERE id = 1; UPDATE d.t SET n = 7").unwrap();
             let table = reader.describe("d", "t").await.unwrap().unwrap();
             let mut rows = reader.rows(&table);
-            let (first, second) = (rows.next().await.unwrap().unwrap(), rows.next().await.unwrap().unwrap());
+            let first = rows.next().await.unwrap().unwrap();
+            let second = rows.next().await.unwrap().unwrap();
             assert_eq!(rows.next().await.unwrap(), None);
             drop(rows);
             let texts = |row: &Row| -> Vec<String> {

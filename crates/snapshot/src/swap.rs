@@ -41,7 +41,8 @@ impl Swap {
     /// # Errors
     /// If the destination cannot be read.
     pub async fn plan(session: &mut Session, copy: &TableRef, table: &TableRef) -> Result<Self, Error> {
-        let (database, name) = (&*table.schema, table.table.name.as_str());
+        let database = &*table.schema;
+        let name = table.table.name.as_str();
         let [new, target, old] = [&copy.table.name, name, &format!("{}_old", copy.table.name)]
             .map(|name| session.quoted_table_name(database, name));
         let mut swap = Swap {

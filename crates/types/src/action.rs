@@ -61,7 +61,8 @@ impl ActionEntry {
     /// Sets the binlog range that the action covers. Zero and the maximum mean unbounded.
     pub fn set_range(&mut self, range: Range) {
         let bound = |ts: CommitTs| Some(ts).filter(|ts| ![CommitTs::ZERO, CommitTs::MAX].contains(ts));
-        (self.after, self.through) = (bound(range.after), bound(range.through));
+        self.after = bound(range.after);
+        self.through = bound(range.through);
     }
 
     /// Records that the action ended at `now`.

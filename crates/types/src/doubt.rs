@@ -70,7 +70,8 @@ impl Doubt {
         cause: DoubtCause,
         reason: impl Into<String>,
     ) -> Self {
-        let (database, table) = (database.to_owned(), table.to_owned());
+        let database = database.to_owned();
+        let table = table.to_owned();
         Doubt { database, table, since, cause, reason: reason.into(), after_job: None }
     }
 

@@ -236,7 +236,8 @@ fn parse_offset(text: &str) -> Option<TimeZone> {
         .split_once(':')
         .or(offset.split_at_checked(2).filter(|_| offset.len() == 4))
         .unwrap_or((offset, "0"));
-    let (hours, minutes) = (hours.parse::<i32>().ok()?, minutes.parse::<i32>().ok()?);
+    let hours = hours.parse::<i32>().ok()?;
+    let minutes = minutes.parse::<i32>().ok()?;
     if !(0..=14).contains(&hours) || !(0..60).contains(&minutes) {
         return None;
     }

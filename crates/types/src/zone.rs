@@ -16,7 +16,8 @@ impl Zone {
     /// Returns `None` for UTC.
     pub fn of_location(name: &str, offset: i32) -> Option<Self> {
         if offset != 0 {
-            let (sign, minutes) = (if offset < 0 { '-' } else { '+' }, offset.unsigned_abs() / 60);
+            let sign = if offset < 0 { '-' } else { '+' };
+            let minutes = offset.unsigned_abs() / 60;
             let name = format!("{sign}{:02}:{:02}", minutes / 60, minutes % 60);
             let rules = Offset::from_seconds(offset).ok().map(TimeZone::fixed);
             return Some(Zone { name, rules });

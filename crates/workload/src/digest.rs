@@ -106,8 +106,10 @@ mod tests {
 
     #[test]
     fn row_order_does_not_matter_but_duplicates_count() {
-        let (a, b) = (row(&[Some("1"), None]), row(&[Some("2"), Some("x\ty")]));
-        let (mut one, mut two) = (TableDigest::default(), TableDigest::default());
+        let a = row(&[Some("1"), None]);
+        let b = row(&[Some("2"), Some("x\ty")]);
+        let mut one = TableDigest::default();
+        let mut two = TableDigest::default();
         one.add(a.clone());
         one.add(b.clone());
         two.add(b);

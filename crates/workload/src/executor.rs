@@ -127,7 +127,8 @@ fn prewrite_value(model: &Model, version: SchemaVersion, changes: &[Change]) -> 
         let Some(table) = model.tables.get(change.table_index) else {
             return Err(Error::InvalidCall("the tables do not exist; call create_schema first".to_owned()));
         };
-        let (table, handle) = (&table.definition, change.handle);
+        let table = &table.definition;
+        let handle = change.handle;
         let mutation = match &change.kind {
             ChangeKind::Insert(row) => encode::insert_row(table, handle, row)?,
             ChangeKind::Update { before, after } => encode::update_row(table, handle, before, after)?,

@@ -137,7 +137,8 @@ impl Session {
         let from = self.rng.random_range(1..=self.account_count);
         let to = 1 + (from - 1 + self.rng.random_range(1..self.account_count)) % self.account_count;
         let cents = self.rng.random_range(1..5_000);
-        let (transfer_handle, audit_handle) = (self.next_id(), self.next_id());
+        let transfer_handle = self.next_id();
+        let audit_handle = self.next_id();
         let transfer_row = self.transfer_row(transfer_handle, from, to, cents);
         let audit_row = self.audit_row("transfer", Some(from));
         let _guards = locks.lock(&[from, to]).await;
@@ -302,7 +303,8 @@ fn add_cents(row: &Row, delta: i64) -> Result<Row, Error> {
 /// A DATETIME value: the time `millis` milliseconds after the start of [`YEAR`], which has 365 days.
 fn datetime(millis: u64, fraction_digits: u8) -> Value {
     const DAYS: [u64; 12] = [31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
-    let (mut day, millis_of_day) = (millis / 86_400_000 % 365, millis % 86_400_000);
+    let mut day = millis / 86_400_000 % 365;
+    let millis_of_day = millis % 86_400_000;
     let mut month = 1;
     for days in DAYS {
         if day < days {
@@ -312,7 +314,9 @@ fn datetime(millis: u64, fraction_digits: u8) -> Value {
         month += 1;
     }
     let seconds = millis_of_day / 1000;
-    let (hour, minute, second) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
+    let hour = seconds / 3600;
+    let minute = seconds / 60 % 60;
+    let second = seconds % 60;
     let date = (YEAR * 13 + month) << 5 | (day + 1);
     let packed = (date << 17 | hour << 12 | minute << 6 | second) << 24 | (millis_of_day % 1000 * 1000);
     Value::Time { kind: TimeKind::DateTime, packed, fsp: fraction_digits }
@@ -336,7 +340,8 @@ mod tests {
         let Value::Time { packed, .. } = datetime((31 + 28) * 86_400_000 + 3_723_004, 3) else {
             panic!("no time")
         };
-        let (date, clock) = (packed >> 41, packed >> 24 & 0x1ffff);
+        let date = packed >> 41;
+        let clock = packed >> 24 & 0x1ffff;
         assert_eq!((date >> 5, date & 31), (2026 * 13 + 3, 1));
         assert_eq!((clock >> 12, clock >> 6 & 63, clock & 63, packed & 0xff_ffff), (1, 2, 3, 4000));
         let Value::Time { packed, .. } = datetime(365 * 86_400_000 - 1, 3) else { panic!("no time") };

@@ -192,8 +192,9 @@ impl Workload {
         let mut tasks = JoinSet::new();
         let idle_sessions = self.sessions.split_off(sessions);
         for mut session in self.sessions.drain(..) {
-            let (executor, locks, counters) =
-                (self.executor.clone(), self.locks.clone(), self.counters.clone());
+            let executor = self.executor.clone();
+            let locks = self.locks.clone();
+            let counters = self.counters.clone();
             let schema_version = self.schema_version;
             tasks.spawn(async move {
                 let mut transactions = 0;
@@ -254,7 +255,8 @@ impl Workload {
             return Err(Error::InvalidCall("the database does not exist".to_owned()));
         }
         let tables: Vec<i64> = self.executor.model().tables.iter().map(|t| t.definition.id.0).collect();
-        let (database, database_id) = (self.options.database.clone(), self.database_id);
+        let database = self.options.database.clone();
+        let database_id = self.database_id;
         self.run_ddl(database_id, |head| schema::drop_database_job(head, &database, &tables)).await?;
         self.executor.model().tables.clear();
         self.database_id = 0;

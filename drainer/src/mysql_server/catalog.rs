@@ -28,8 +28,8 @@ pub(super) struct Catalog {
 
 impl Catalog {
     pub(super) fn new(context: &Context, schema: &Schema) -> Result<Self, Failure> {
-        let (routes, definitions) =
-            (&context.settings.routes, Definitions::new(context.cluster.compares_bytes));
+        let routes = &context.settings.routes;
+        let definitions = Definitions::new(context.cluster.compares_bytes);
         let mut databases = BTreeMap::new();
         let usual = Database {
             charset: "utf8mb4".to_owned(),
@@ -72,10 +72,8 @@ impl Catalog {
 
     /// For each column: name, type, NULL, key, default, extra, collation, comment.
     fn columns(&self, TableRef { table, .. }: &TableRef) -> Vec<Vec<Option<String>>> {
-        let (key, written) = (
-            table.key_columns().unwrap_or_default(),
-            replicated_columns(table, binlog_database::DbKind::MySql),
-        );
+        let key = table.key_columns().unwrap_or_default();
+        let written = replicated_columns(table, binlog_database::DbKind::MySql);
         let describe = |column: &Column| {
             let (ty, collation) = self.definitions.column(table, column);
             let ty = if column.ty.elems.is_empty() {

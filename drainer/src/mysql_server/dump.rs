@@ -38,8 +38,10 @@ impl Request {
         const NON_BLOCK: u16 = 1;
         let by_gtid = packet.try_get_u8().ok()? == BY_GTID;
         let mut offset = if by_gtid { 0 } else { packet.try_get_u32_le().ok()?.into() };
-        let (flags, server_id) = (packet.try_get_u16_le().ok()?, packet.try_get_u32_le().ok()?);
-        let (mut file, mut gtids) = (packet, None);
+        let flags = packet.try_get_u16_le().ok()?;
+        let server_id = packet.try_get_u32_le().ok()?;
+        let mut file = packet;
+        let mut gtids = None;
         if by_gtid {
             let len = packet.try_get_u32_le().ok()? as usize;
             (file, offset) = (packet.split_off(..len)?, packet.try_get_u64_le().ok()?);
@@ -119,7 +121,8 @@ impl Dump {
             let header = Header { kind: kind::FORMAT_DESCRIPTION, flags: 0, ..header };
             add_event(out, |packet| header.put(packet, &event::format_description(), true));
         }
-        (self.has_checksum, self.skips) = (true, false);
+        self.has_checksum = true;
+        self.skips = false;
         Ok(reader)
     }
 
@@ -200,7 +203,8 @@ pub(super) async fn run(
     loop {
         let (tail, mut out) = (tails.borrow().clone(), std::mem::take(&mut wire.out));
         let result;
-        let (end, server_id) = (tail.end.position, tail.server_id);
+        let end = tail.end.position;
+        let server_id = tail.server_id;
         let step = tokio::task::spawn_blocking(move || (dump.step(&mut out, &tail), dump, out));
         (result, dump, wire.out) = step.await.map_err(io::Error::other)?;
         let position = result.map_err(|error| Refusal::Error(1236, error.to_string()))?;

@@ -43,7 +43,8 @@ impl Response {
         };
         let flags = packet.try_get_u32_le().ok().filter(|flags| flags & PROTOCOL_41 != 0)?;
         packet = packet.get(28..)?;
-        let (user, len) = (take_text(&mut packet), packet.try_get_u8().ok()?);
+        let user = take_text(&mut packet);
+        let len = packet.try_get_u8().ok()?;
         let proof = packet.split_off(..usize::from(len))?.to_vec();
         let database = if flags & WITH_DATABASE == 0 { String::new() } else { take_text(&mut packet) };
         let plugin = if flags & PLUGINS == 0 { NATIVE.to_owned() } else { take_text(&mut packet) };

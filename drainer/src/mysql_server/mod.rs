@@ -45,7 +45,8 @@ pub(crate) async fn open(context: &Arc<Context>) -> Result<Arc<Server>, Error> {
     else {
         return refuse("-mysql-addr needs -dest-db-type mysql-binlog");
     };
-    let (source, tls) = (Source::of(context), Handshake::new(&settings.tls)?);
+    let source = Source::of(context);
+    let tls = Handshake::new(&settings.tls)?;
     if let Some(source) = &source {
         match source.reader().await {
             Err(Failure::Passing(why)) => {
@@ -66,7 +67,9 @@ pub(crate) async fn open(context: &Arc<Context>) -> Result<Arc<Server>, Error> {
 
 /// Never ends. Dropping it ends all sessions.
 pub(crate) async fn run(server: Arc<Server>, listener: TcpListener) {
-    let (mut tasks, mut logins, mut id) = (JoinSet::new(), VecDeque::<oneshot::Sender<()>>::new(), 0_u32);
+    let mut tasks = JoinSet::new();
+    let mut logins = VecDeque::<oneshot::Sender<()>>::new();
+    let mut id = 0_u32;
     let sessions = Arc::new(Semaphore::new(MAX_SESSIONS));
     tasks.spawn(Arc::clone(&server).release_holds());
     loop {
@@ -82,7 +85,8 @@ pub(crate) async fn run(server: Arc<Server>, listener: TcpListener) {
         logins.push_front(place);
         logins.truncate(MAX_LOGINS);
         id = id.wrapping_add(1);
-        let (server, sessions) = (Arc::clone(&server), Arc::clone(&sessions));
+        let server = Arc::clone(&server);
+        let sessions = Arc::clone(&sessions);
         tasks.spawn(async move {
             if let Err(error) = serve(&server, &sessions, stream, id, lost_place).await {
                 tracing::debug!(%client, %error, "the connection of a client has ended");
@@ -99,8 +103,8 @@ async fn serve(
     lost_place: oneshot::Receiver<()>,
 ) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    let (client, wire) =
-        (stream.peer_addr()?, Wire { stream: Connection::Plain(stream), out: Packets::default() });
+    let client = stream.peer_addr()?;
+    let wire = Wire { stream: Connection::Plain(stream), out: Packets::default() };
     let (mut wire, database) = tokio::select! {
         result = timeout(LOGIN_TIMEOUT, login::login(wire, id, &server.settings, &server.tls)) => result??,
         _ = lost_place => return Err(io::Error::other("too many clients are logging in")),

@@ -62,7 +62,8 @@ impl Relation {
 
     /// Keeps the rows whose first value is LIKE the pattern.
     pub(super) fn like(mut self, pattern: &str) -> Result<Self, Refusal> {
-        let (mut regex, mut characters) = (String::new(), pattern.chars());
+        let mut regex = String::new();
+        let mut characters = pattern.chars();
         while let Some(character) = characters.next() {
             regex.push_str(&match character {
                 '%' => ".*".to_owned(),
@@ -103,10 +104,8 @@ impl Relation {
             variables.push_str(&format!(", {} AS {}", literal(value_of(name)?.as_deref()), backtick(text)));
             Ok(backtick(text))
         };
-        let (list, clauses) = (
-            rewrite_expressions(list, sqlite_text, &mut column)?,
-            rewrite_expressions(clauses, sqlite_text, &mut column)?,
-        );
+        let list = rewrite_expressions(list, sqlite_text, &mut column)?;
+        let clauses = rewrite_expressions(clauses, sqlite_text, &mut column)?;
         let query = format!(
             "SELECT {} FROM t, (SELECT {variables}){clauses}",
             if matches!(list.trim(), "" | "*") { "t.*" } else { &list }

@@ -182,9 +182,8 @@ impl<'a> Session<'a> {
 
     /// Brings the variables up to date that a statement may ask for.
     async fn refresh(&mut self, words: Cursor<'_>) -> Result<(), Refusal> {
-        let (context, mentions) = (&self.server.context, |name| {
-            words.rest().iter().any(|word| word.text.to_lowercase().contains(name))
-        });
+        let context = &self.server.context;
+        let mentions = |name| words.rest().iter().any(|word| word.text.to_lowercase().contains(name));
         let tail = context.binlog_tail.borrow().clone();
         self.variables.put("server_uuid", tail.uuid);
         self.variables.put("server_id", tail.server_id);
@@ -283,7 +282,8 @@ impl<'a> Session<'a> {
     }
 
     fn files(&self) -> io::Result<Relation> {
-        let (dir, end) = (&self.server.dir, self.server.context.binlog_tail.borrow().end.position);
+        let dir = &self.server.dir;
+        let end = self.server.context.binlog_tail.borrow().end.position;
         let row = |file: u64| {
             let size =
                 if file == end.file { end.offset } else { dir.join(file_name(file)).metadata().ok()?.len() };

@@ -82,7 +82,8 @@ impl Snapshot {
     /// Call this after each command. A client that only pings must not hold TiKV's GC for ever.
     pub(super) fn release_if_unused(&mut self, limit: Duration) {
         if self.unused_since.get_or_insert_with(Instant::now).elapsed() > limit {
-            (self.tables, self.hold) = (None, None);
+            self.tables = None;
+            self.hold = None;
         }
     }
 
@@ -91,9 +92,11 @@ impl Snapshot {
         let tables = match self.tables.take() {
             Some(tables) => tables,
             None => {
-                let (source, at) = (server.source()?, self.point.commit_ts);
+                let source = server.source()?;
+                let at = self.point.commit_ts;
                 self.hold = Some(server.hold(at).await?);
-                let (schema, mut reader) = (source.schema(at).await?, source.reader_at(at).await?);
+                let schema = source.schema(at).await?;
+                let mut reader = source.reader_at(at).await?;
                 expect_no_ddl(&mut reader, &schema.tables()).await?;
                 // A replica cannot add an index twice, so the last step of ADD INDEX counts, too.
                 let jobs = reader.running_ddl_jobs().await?;

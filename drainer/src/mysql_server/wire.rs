@@ -65,7 +65,8 @@ impl Packets {
     }
 
     fn header(&mut self, len: usize) -> [u8; 4] {
-        let ([a, b, c, ..], sequence) = (len.to_le_bytes(), self.sequence);
+        let [a, b, c, ..] = len.to_le_bytes();
+        let sequence = self.sequence;
         self.sequence = sequence.wrapping_add(1);
         [a, b, c, sequence]
     }

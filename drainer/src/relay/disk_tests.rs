@@ -45,7 +45,9 @@ fn after_a_power_failure_the_log_has_all_that_the_sink_has_got() {
     let mut random = StdRng::seed_from_u64(seed());
     let mut refused = 0;
     for _ in 0..rounds(15) {
-        let (disk, mut saved, mut applied) = (Disk::default(), FIRST, FIRST);
+        let disk = Disk::default();
+        let mut saved = FIRST;
+        let mut applied = FIRST;
         for _ in 0..4 {
             disk.kill_at_sync(random.random_range(1..30));
             let mut command = Command::new(std::env::current_exe().unwrap());
@@ -88,11 +90,13 @@ fn after_a_power_failure_the_log_has_all_that_the_sink_has_got() {
 
 #[test]
 fn a_flipped_bit_never_changes_what_a_recovery_applies() {
-    let (dir, mut random) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
+    let dir = tempfile::tempdir().unwrap();
+    let mut random = StdRng::seed_from_u64(seed());
     let mut log = open(dir.path(), ONE_FILE);
     write(&mut log, &events(FIRST, 7), 7);
     log.prepare_checkpoint(ts(FIRST), checkpoint(FIRST, false)).unwrap();
-    let (file, coverage) = (paths(dir.path()).remove(0), dir.path().join("relay.checkpoint"));
+    let file = paths(dir.path()).remove(0);
+    let coverage = dir.path().join("relay.checkpoint");
     let last_record = bits(&file);
     write(&mut log, &events(7, 8), 8);
 

@@ -191,7 +191,8 @@ impl Recovery<'_> {
             Event::Ddl(_) if !self.sync_ddl => {}
             Event::Ddl(ddl) => {
                 self.apply_events().await?;
-                let (commit_ts, unsure) = (ddl.commit_ts, !mem::replace(&mut self.has_run_ddl, true));
+                let commit_ts = ddl.commit_ts;
+                let unsure = !mem::replace(&mut self.has_run_ddl, true);
                 Box::pin(mapper.apply_ddl(&mut self.sink, ddl, unsure)).await.map_err(RelayError::from)?;
                 self.position = commit_ts;
             }

@@ -94,7 +94,8 @@ fn open_with_retention(
         zone: TimeZone::UTC,
         clock: SystemClock::handle(),
     };
-    let (cluster, checkpoint) = (ClusterId(cluster), Some(checkpoint));
+    let cluster = ClusterId(cluster);
+    let checkpoint = Some(checkpoint);
     Writer::open(
         options,
         Start {
@@ -144,7 +145,9 @@ fn the_sink_gets_an_event_only_when_the_log_has_its_whole_commit_ts() {
         [ONE_FILE, A_FILE_A_RECORD].into_iter().flat_map(|size| (1..5).map(move |n| (size, n)))
     {
         let dir = tempdir().unwrap();
-        let (mut log, mut applied, mut rest) = (open(dir.path(), max_file_bytes), Vec::new(), &events[..]);
+        let mut log = open(dir.path(), max_file_bytes);
+        let mut applied = Vec::new();
+        let mut rest = &events[..];
         for batch in events.chunks(at_once) {
             rest = &rest[batch.len()..];
             let complete_through = rest.first().map_or(50, |next| next.commit_ts().raw() - 1);
@@ -158,8 +161,8 @@ fn the_sink_gets_an_event_only_when_the_log_has_its_whole_commit_ts() {
 
 #[test]
 fn a_crash_at_any_byte_leaves_whole_commits_and_the_next_run_adds_the_rest() {
-    let (dir, events) =
-        (tempdir().unwrap(), [txn(10), ddl(20, false), chunk(20, 0, Some(1)), chunk(20, 1, None)]);
+    let dir = tempdir().unwrap();
+    let events = [txn(10), ddl(20, false), chunk(20, 0, Some(1)), chunk(20, 1, None)];
     write(&mut open(dir.path(), ONE_FILE), &events, 20);
     let path = paths(dir.path()).remove(0);
     let bytes = fs::read(&path).unwrap();
@@ -235,7 +238,8 @@ fn a_clean_stop_is_consistent_only_after_all_that_an_earlier_run_has_logged() {
 fn records_that_the_original_has_repeated_are_read_once() {
     let dir = tempdir().unwrap();
     fixtures::unpack_drainer_files("relay/seed", dir.path()).unwrap();
-    let (events, path) = (recovered(dir.path(), 0).unwrap(), paths(dir.path()).remove(0));
+    let events = recovered(dir.path(), 0).unwrap();
+    let path = paths(dir.path()).remove(0);
     let bytes = fs::read(&path).unwrap();
     // The original was killed in a write, and has begun again.
     fs::write(&path, [&bytes[..bytes.len() - 9], &bytes, &bytes[..bytes.len() / 2]].concat()).unwrap();

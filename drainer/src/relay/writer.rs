@@ -81,7 +81,8 @@ impl Writer {
     /// Continues the log if it is complete after the checkpoint. Otherwise replaces it with a new one.
     pub(crate) fn open(options: WriterOptions, start: Start) -> Result<Self, RelayError> {
         let dir = &options.dir;
-        let (old, files) = (Coverage::load(dir)?, list_files(dir)?);
+        let old = Coverage::load(dir)?;
+        let files = list_files(dir)?;
         check_owner(dir, old, &files, start.cluster)?;
         let position = start.checkpoint.map(|checkpoint| checkpoint.commit_ts).or(start.initial_commit_ts);
         let survey = position.filter(|_| old.is_some()).map(|position| Survey::take(dir, old, position));
@@ -119,7 +120,8 @@ impl Writer {
                 (coverage, Bookmark { commit_ts: coverage.through, file: first_file, offset: 0 })
             }
         };
-        let (mut closed_files, mut path) = (VecDeque::new(), new_path(&options, end.file).1);
+        let mut closed_files = VecDeque::new();
+        let mut path = new_path(&options, end.file).1;
         for (position, file) in files.iter().cloned().enumerate() {
             if file.name.index < coverage.first_file {
                 delete(&file.path)?;
@@ -187,14 +189,16 @@ impl Writer {
         coverage.after = coverage.after.min(next.commit_ts);
         let next =
             Checkpoint { consistent: next.consistent && next.commit_ts >= self.earlier_runs_through, ..next };
-        (coverage.through, coverage.is_consistent) = (next.commit_ts, next.consistent);
+        coverage.through = next.commit_ts;
+        coverage.is_consistent = next.consistent;
         let mut obsolete = Vec::new();
         let is_obsolete = |file: &mut ClosedFile| {
             let age = saved.ts().physical().saturating_sub(file.through.ts().physical());
             file.through <= saved && Duration::from_millis(age) >= self.retention
         };
         while let Some(file) = self.closed_files.pop_front_if(is_obsolete) {
-            (coverage.first_file, coverage.after) = (file.index + 1, file.through);
+            coverage.first_file = file.index + 1;
+            coverage.after = file.through;
             obsolete.push(file.path);
         }
         coverage.save(&self.options.dir)?;
@@ -209,7 +213,8 @@ impl Writer {
 
     /// The transactions of one commit_ts share a record. So the Go version, too, applies all of them or none.
     fn append(&mut self, commit_ts: CommitTs, message: &Binlog) -> Result<(), RelayError> {
-        let (bytes, is_ddl) = (message.encode_to_vec(), message.ddl_data.is_some());
+        let bytes = message.encode_to_vec();
+        let is_ddl = message.ddl_data.is_some();
         let mut record = Unfinished { commit_ts, bytes: bytes.len() as u64, is_ddl };
         if record.bytes > MAX_RECORD_BYTES {
             return Err(RelayError::TooLarge { commit_ts });

@@ -161,7 +161,8 @@ impl Applier {
     /// Submits the events of several batches together. Their memory stays reserved until they are durable.
     async fn submit(&mut self, mut batches: Vec<EventBatch>) -> Result<(), Error> {
         self.context.set_destination_busy(true);
-        let (mut events, mut doubts) = (Vec::new(), Vec::new());
+        let mut events = Vec::new();
+        let mut doubts = Vec::new();
         for batch in &mut batches {
             events.append(&mut batch.events);
             doubts.extend_from_slice(&batch.remarks.doubts);
@@ -179,7 +180,8 @@ impl Applier {
         }
         self.context.settings.routes.apply(&mut events)?;
         let Some(last_batch) = batches.last() else { return Ok(()) };
-        let (complete_through, schema_version) = (last_batch.complete_through, last_batch.schema_version);
+        let complete_through = last_batch.complete_through;
+        let schema_version = last_batch.schema_version;
         self.is_mid_transaction = last_batch.has_events_above;
         if let Some(doubt) = self.doubt_to_stop_at(doubts, &events, complete_through).await? {
             events.retain(|event| event.commit_ts() < doubt.since);
@@ -215,8 +217,8 @@ impl Applier {
         else {
             return Ok(None);
         };
-        let (after, reached) =
-            (self.saved.commit_ts, events.last().map_or(through, Event::commit_ts).max(through));
+        let after = self.saved.commit_ts;
+        let reached = events.last().map_or(through, Event::commit_ts).max(through);
         doubts.extend(self.doubt_missing_binlogs(after));
         doubts.extend(self.context.imports.lock().iter().filter(|import| import.since <= reached).cloned());
         let checked =
@@ -344,7 +346,8 @@ fn take_ready_batches(
             .map(|event| if let Event::Transaction(t) = event { t.changes.len() } else { 1 })
             .sum()
     };
-    let (mut row_count, mut bytes) = (count_rows(&first_batch), first_batch.memory_bytes());
+    let mut row_count = count_rows(&first_batch);
+    let mut bytes = first_batch.memory_bytes();
     let mut ready_batches = vec![first_batch];
     while ready_batches.len() < MAX_SUBMITTED_BATCHES
         && row_count < MAX_SUBMITTED_ROWS

@@ -78,7 +78,8 @@ fn has_tables(identity: &str, filter: &FilterLists, renames: Vec<String>) -> boo
     let joined = |tables: &[(String, String)]| {
         set(tables.iter().map(|(database, table)| format!("{database}.{table}")).collect())
     };
-    let (databases, tables) = (listed("databases "), listed("tables "));
+    let databases = listed("databases ");
+    let tables = listed("tables ");
     let has_table = |name: &String| {
         tables.contains(name)
             || name.split_once('.').is_some_and(|(database, _)| databases.contains(database))
@@ -98,8 +99,8 @@ mod tests {
 
     #[test]
     fn a_restore_must_have_all_tables_of_the_drainer() {
-        let (all, shop) =
-            (FilterLists::default(), FilterLists { do_dbs: vec!["Shop".into()], ..FilterLists::default() });
+        let all = FilterLists::default();
+        let shop = FilterLists { do_dbs: vec!["Shop".into()], ..FilterLists::default() };
         let orders =
             FilterLists { do_tables: vec![("shop".into(), "orders".into())], ..FilterLists::default() };
         for (restored, expected) in [

@@ -159,7 +159,8 @@ impl EventRules {
     /// yet, so this tests both statements that can drop an index.
     fn ignores_early_index_drop(&self, change: &SchemaChange) -> bool {
         let SchemaChange::AlterTable { before, after } = change else { return false };
-        let (schema, table) = (&after.schema, &after.table.name);
+        let schema = &after.schema;
+        let table = &after.table.name;
         let dropped_indexes = before.table.indexes.iter();
         let mut dropped_indexes =
             dropped_indexes.filter(|old| !after.table.indexes.iter().any(|new| new.id == old.id));

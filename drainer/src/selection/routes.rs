@@ -118,7 +118,8 @@ impl Routes {
             let Name { database, table } = self.target(&Name::new(&doubt.database, &doubt.table));
             // The tables of a database may lie anywhere.
             let is_spread = table == Doubt::ANY && !self.targets.is_empty();
-            (doubt.database, doubt.table) = (if is_spread { table.clone() } else { database }, table);
+            doubt.database = if is_spread { table.clone() } else { database };
+            doubt.table = table;
         }
         for value in &mut remarks.sequences {
             value.sequence = self.pair(&value.sequence)?.target;

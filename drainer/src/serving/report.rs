@@ -120,7 +120,9 @@ mod tests {
         let mut config = Config { addr: "127.0.0.1:8249".to_owned(), ..Config::default() };
         config.syncer.db_type = "mysql".to_owned();
         let to = &mut config.syncer.to;
-        (to.host, to.user, to.password) = ("db".to_owned(), "ann".to_owned(), "s3cret".to_owned());
+        to.host = "db".to_owned();
+        to.user = "ann".to_owned();
+        to.password = "s3cret".to_owned();
         let destination = config.check(|_| None).unwrap().destination;
         assert_eq!(without_credentials(&destination, ClusterId(1)), "database at db, port 3306");
     }

@@ -234,7 +234,8 @@ impl Config {
 
     /// Refuses settings that would change what is replicated, but are not supported yet.
     fn refuse_unsupported(&self) -> Result<(), Error> {
-        let (syncer, to) = (&self.syncer, &self.syncer.to);
+        let syncer = &self.syncer;
+        let to = &self.syncer.to;
         destination::check_type(&syncer.db_type)?;
         let is_mysql = matches!(syncer.db_type.as_str(), "mysql" | "tidb");
         let unsupported = [
@@ -281,7 +282,8 @@ fn table_filter(syncer: &Syncer) -> Result<TableFilter, Error> {
     if syncer.replicate_do_db.iter().any(String::is_empty) {
         return refuse("empty schema name in replicate-do-db");
     }
-    let (do_tables, ignore_tables) = (names(&syncer.replicate_do_table)?, names(&syncer.ignore_table)?);
+    let do_tables = names(&syncer.replicate_do_table)?;
+    let ignore_tables = names(&syncer.ignore_table)?;
     TableFilter::user_tables(&syncer.replicate_do_db, &do_tables, &syncer.ignore_schemas, &ignore_tables)
         .map_err(|e| Error::Config(format!("a pattern in [syncer] is no regular expression: {e}")))
 }

@@ -40,7 +40,8 @@ impl BinlogSettings {
         config: &Config,
         env: &impl Fn(&str) -> Option<String>,
     ) -> Result<Option<Self>, Error> {
-        let (to, listens) = (&config.syncer.to, !config.mysql_addr.is_empty());
+        let to = &config.syncer.to;
+        let listens = !config.mysql_addr.is_empty();
         if config.syncer.db_type != DB_TYPE {
             return if listens { refuse("-mysql-addr needs -dest-db-type mysql-binlog") } else { Ok(None) };
         }

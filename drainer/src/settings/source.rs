@@ -33,7 +33,8 @@ impl SourceSettings {
         config: &Config,
         env: &impl Fn(&str) -> Option<String>,
     ) -> Result<Option<Self>, Error> {
-        let (source, syncer) = (&config.source, &config.syncer);
+        let source = &config.source;
+        let syncer = &config.syncer;
         if source.url.is_empty() {
             let flags = [
                 ("copy", config.copy),

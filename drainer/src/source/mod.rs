@@ -33,7 +33,8 @@ pub(crate) struct Source {
 impl Source {
     /// `None`: there is no `-source`.
     pub(crate) fn of(context: &Arc<Context>) -> Option<Self> {
-        let (settings, pd) = (context.settings.source.clone()?, context.cluster.pd.clone()?);
+        let settings = context.settings.source.clone()?;
+        let pd = context.cluster.pd.clone()?;
         Some(Source { context: Arc::clone(context), settings, pd, hold: Mutex::default() })
     }
 
@@ -47,7 +48,8 @@ impl Source {
 
     /// Connects to the source, and checks that it is the pumps' cluster.
     pub(crate) async fn reader(&self) -> Result<SnapshotReader, Failure> {
-        let (server, cluster) = (&self.settings.server, &self.context.cluster);
+        let server = &self.settings.server;
+        let cluster = &self.context.cluster;
         let mut reader = Box::pin(SnapshotReader::connect(server)).await?;
         let is_ours = match reader.cluster_id().await {
             Some(id) => id == cluster.id.0,

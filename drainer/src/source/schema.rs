@@ -31,7 +31,8 @@ impl Schema {
             .map_err(|error| Failure::Passing(format!("cannot read the schema from TiKV: {error}")))?;
         let unreadable = |error| Failure::Lasting(format!("cannot read the schema from TiKV: {error}"));
         let filter = &settings.event_filter.table_filter;
-        let (mut schema, mut database) = (Schema { at, ..Schema::default() }, None::<Arc<str>>);
+        let mut schema = Schema { at, ..Schema::default() };
+        let mut database = None::<Arc<str>>;
         for object in &snapshot.objects {
             if object.kind() == ObjectKind::Database {
                 let found = meta::parse_database(&object.json, snapshot.version).map_err(unreadable)?;

@@ -82,11 +82,13 @@ impl Access {
 
     /// Waits until the destination has everything through `position`.
     pub(super) async fn reach(&self, position: CommitTs) -> Result<(), Failure> {
-        let (mut last, mut moved_at) = (self.context.applied_through(), Instant::now());
+        let mut last = self.context.applied_through();
+        let mut moved_at = Instant::now();
         while last < position {
             sleep(POLL_INTERVAL).await;
             if self.context.applied_through() > last {
-                (last, moved_at) = (self.context.applied_through(), Instant::now());
+                last = self.context.applied_through();
+                moved_at = Instant::now();
             } else if moved_at.elapsed() > MAX_STANDSTILL {
                 return Err(Failure::Passing(format!(
                     "the replication waits for {}",

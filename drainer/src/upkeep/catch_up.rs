@@ -58,7 +58,8 @@ impl<'a> CatchUp<'a> {
     }
 
     fn stream(&self, through: CommitTs) -> EventStream {
-        let (context, settings) = (&self.access.context, &self.access.context.settings);
+        let context = &self.access.context;
+        let settings = &self.access.context.settings;
         let exactly = |name: &str| format!("~^{}$", regex::escape(name));
         let table =
             TablePattern { database: exactly(&self.table.database), table: exactly(&self.table.table) };

@@ -41,7 +41,8 @@ pub(super) async fn run(
         attempts += 1;
         sleep(backoff.next_pause()).await;
     };
-    let (tables, target) = (&access.context.tables, access.context.settings.routes.target(name));
+    let tables = &access.context.tables;
+    let target = access.context.settings.routes.target(name);
     if differences.is_empty() {
         tracing::info!(table = %name, %position, "the table is equal");
         let is_lossy = tables.with(name, |state| std::mem::take(&mut state.is_lossy)).unwrap_or(false);
@@ -67,7 +68,8 @@ pub(super) async fn run(
         ));
     }
     tables.with(name, |state| {
-        (state.differences, state.problem) = (Some((position, differences)), None);
+        state.differences = Some((position, differences));
+        state.problem = None;
         if order.repairs
             && purpose.is_none()
             && repairs::take_turn(state, position, access.settings.repairs_per_day)
@@ -86,10 +88,12 @@ async fn attempt(
 ) -> Result<(CommitTs, Vec<String>), Failure> {
     let context = &access.context;
     access.reach(access.hold(earliest.max(context.applied_through())).await?).await?;
-    let (mut reader, mut replica) = (access.reader().await?, Side::connect(&access.destination).await?);
+    let mut reader = access.reader().await?;
+    let mut replica = Side::connect(&access.destination).await?;
     let pause = access.pause().await;
     let pinned = timeout(SNAPSHOT_TIMEOUT, replica.read_now()).await;
-    let (position, last_ddl) = (pause.position, context.tables.lock().last_ddl);
+    let position = pause.position;
+    let last_ddl = context.tables.lock().last_ddl;
     drop(pause);
     pinned.map_err(|_| Failure::Passing("the destination does not answer".to_owned()))??;
     if !reader.read_at(position).await? {
@@ -112,7 +116,9 @@ async fn attempt(
     let table = context.settings.routes.pair(schema.table(name)?)?;
     expect_no_ddl(&mut reader, &[&table.source]).await?;
     let expected_rows = reader.table_size(&table.source.schema, &table.source.table.name).await?.rows;
-    let (mut source, rows, mut unblocked_at) = (Side::Server(reader), AtomicU64::new(0), Instant::now());
+    let mut source = Side::Server(reader);
+    let rows = AtomicU64::new(0);
+    let mut unblocked_at = Instant::now();
     let mut show = |text| {
         if context.tables.lock().last_ddl <= context.applied_through() {
             unblocked_at = Instant::now();

@@ -78,7 +78,8 @@ pub(super) async fn create_copy(
     table: &TablePair,
     copy: &Name,
 ) -> Result<Vec<String>, Failure> {
-    let (source, target) = (Name::of(&table.source), Name::of(&table.target));
+    let source = Name::of(&table.source);
+    let target = Name::of(&table.target);
     let text = reader.create_table_statement(&source.database, &source.table).await?;
     let text = copy_statement(&text, &backtick(&source.table))
         .ok_or_else(|| Failure::Lasting(format!("cannot read this definition: {text}")))?;
@@ -125,7 +126,8 @@ fn has_all_of(replica: &Table, wanted: &Table) -> bool {
     let keys = |table: &Table| {
         table.indexes.iter().map(|index| (index.unique, index.columns.clone())).collect::<Vec<_>>()
     };
-    let (found, needed) = (keys(replica), keys(wanted));
+    let found = keys(replica);
+    let needed = keys(wanted);
     replica.columns == wanted.columns
         && needed.iter().all(|key| found.contains(key))
         && found.iter().all(|key| !key.0 || needed.contains(key))

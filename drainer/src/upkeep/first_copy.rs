@@ -35,7 +35,8 @@ pub(super) async fn run(access: &Access, journal: &mut Journal) -> Result<Commit
         context.set_startup_wait("no pump is registered");
         sleep(POLL_INTERVAL).await;
     }
-    let (mut snapshots, mut backoff) = (1, Backoff::new(POLL_INTERVAL, Duration::from_secs(10)));
+    let mut snapshots = 1;
+    let mut backoff = Backoff::new(POLL_INTERVAL, Duration::from_secs(10));
     loop {
         match Box::pin(attempt(access, journal)).await {
             Ok(snapshot) => return Ok(snapshot),
@@ -59,7 +60,8 @@ pub(super) async fn run(access: &Access, journal: &mut Journal) -> Result<Commit
 }
 
 async fn attempt(access: &Access, journal: &mut Journal) -> Result<CommitTs, Failure> {
-    let (context, started_at) = (&access.context, Instant::now());
+    let context = &access.context;
+    let started_at = Instant::now();
     let selection = Some(Selection::of(&context.settings));
     let schema = match journal.work {
         Some(Work::First { snapshot, has_tables: true, .. }) if journal.selection == selection => {
@@ -76,7 +78,8 @@ async fn attempt(access: &Access, journal: &mut Journal) -> Result<CommitTs, Fai
         }
     };
     context.set_start_position(schema.at);
-    let (mut reader, mut tables) = (access.reader_at(schema.at).await?, Vec::new());
+    let mut reader = access.reader_at(schema.at).await?;
+    let mut tables = Vec::new();
     for table in schema.tables() {
         tables.push((
             reader.table_size(&table.schema, &table.table.name).await?.rows,
@@ -103,7 +106,8 @@ async fn attempt(access: &Access, journal: &mut Journal) -> Result<CommitTs, Fai
     }
     context.tables.save()?;
     doubts.into_iter().for_each(|doubt| access.doubts.add(doubt));
-    let (rows, seconds) = (fill.rows.load(Ordering::Relaxed), started_at.elapsed().as_secs());
+    let rows = fill.rows.load(Ordering::Relaxed);
+    let seconds = started_at.elapsed().as_secs();
     tracing::info!(tables = tables.len(), rows, seconds, snapshot = %schema.at, "the first copy is complete");
     Ok(schema.at)
 }
@@ -111,7 +115,8 @@ async fn attempt(access: &Access, journal: &mut Journal) -> Result<CommitTs, Fai
 /// Takes a snapshot, and creates its tables.
 async fn begin(access: &Access, journal: &mut Journal) -> Result<Schema, Failure> {
     let snapshot = access.hold(access.now().await?).await?;
-    let (schema, mut reader) = (access.schema(snapshot).await?, access.reader_at(snapshot).await?);
+    let schema = access.schema(snapshot).await?;
+    let mut reader = access.reader_at(snapshot).await?;
     expect_no_ddl(&mut reader, &Vec::from_iter(schema.objects.values())).await?;
     let (missing, undo) = survey(access, &schema).await?;
     let work = |has_tables| Some(Work::First { snapshot, undo: undo.clone(), has_tables });
@@ -130,7 +135,9 @@ async fn survey<'a>(
     schema: &'a Schema,
 ) -> Result<(Vec<&'a TableRef>, Vec<String>), Failure> {
     let mut session = access.session().await?;
-    let (mut missing, mut undo, mut filled) = (Vec::new(), Vec::new(), Vec::new());
+    let mut missing = Vec::new();
+    let mut undo = Vec::new();
+    let mut filled = Vec::new();
     for object in schema.objects.values() {
         let name = Name::of(&access.context.settings.routes.pair(object)?.target);
         let quoted = session.quoted_table_name(&name.database, &name.table);

@@ -101,7 +101,9 @@ impl Upkeep {
             }
             end_first_copy(&context, &mut self.journal).await?;
         }
-        let (mut schema, mut plan_at, mut has_worked) = (Schema::default(), Instant::now(), true);
+        let mut schema = Schema::default();
+        let mut plan_at = Instant::now();
+        let mut has_worked = true;
         loop {
             if Instant::now() >= plan_at {
                 let planned = Box::pin(self.plan())
@@ -122,7 +124,8 @@ impl Upkeep {
     }
 
     async fn plan(&mut self) -> Result<(), Error> {
-        let (context, every) = (&self.access.context, self.access.settings.compare_every);
+        let context = &self.access.context;
+        let every = self.access.settings.compare_every;
         let now = context.applied_through();
         let is_due = |every| {
             let states = context.tables.lock();

@@ -21,9 +21,11 @@ pub(super) async fn add(
     let earlier = earlier.and_then(Selection::parse);
     let schema = access.schema(access.hold(checkpoint).await?).await?;
     let present = access.schema(access.now().await?).await?;
-    let (mut session, mut missing) = (access.session().await?, Vec::new());
+    let mut session = access.session().await?;
+    let mut missing = Vec::new();
     for (key, object) in &schema.objects {
-        let (name, target) = (Name::of(object), access.context.settings.routes.pair(object)?.target);
+        let name = Name::of(object);
+        let target = access.context.settings.routes.pair(object)?.target;
         let is_new = earlier.as_ref().is_some_and(|(filter, routes)| {
             !filter.allows(&name.database, &name.table) || routes.target(&name) != Name::of(&target)
         });

@@ -21,7 +21,8 @@ pub(super) async fn check(access: &Access, objects: &[&TableRef]) -> Result<(), 
     }
     destination.require(&OWN_TABLES, &settings.checkpoint_schema, None);
     for object in objects {
-        let (name, target) = (Name::of(object), settings.routes.pair(object)?.target);
+        let name = Name::of(object);
+        let target = settings.routes.pair(object)?.target;
         source.require(&["SELECT"], &name.database, Some(&name.table));
         destination.require(&[&OWN_TABLES[..], &REPLICAS].concat(), &target.schema, None);
         if object.table.kind == TableKind::View {

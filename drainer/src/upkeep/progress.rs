@@ -30,12 +30,15 @@ impl Progress<'_> {
         mut show: impl FnMut(String) -> Result<(), Failure>,
     ) -> Result<T, Failure> {
         tokio::pin!(work);
-        let (mut first, mut first_at, mut logged_at) = (0, Instant::now(), Instant::now());
+        let mut first = 0;
+        let mut first_at = Instant::now();
+        let mut logged_at = Instant::now();
         loop {
             let rows = self.rows.load(Ordering::Relaxed);
             // The rows of earlier runs say nothing about the speed. A second pass begins at zero.
             if first == 0 || rows < first {
-                (first, first_at) = (rows, Instant::now());
+                first = rows;
+                first_at = Instant::now();
             }
             let text = match self.expected_rows {
                 all if all <= rows => format!("{}: {rows} rows", self.title),

@@ -79,7 +79,8 @@ fn plan(state: &mut TableState, doubt: &Doubt, now: CommitTs, repairs_difference
 
 /// Looks at all doubts, and orders what is due.
 pub(super) async fn plan_all(access: &Access) -> Result<(), Failure> {
-    let (context, settings) = (&access.context, &access.settings);
+    let context = &access.context;
+    let settings = &access.settings;
     let mut doubts = access.doubts.list();
     doubts.retain(|doubt| doubt.since <= context.applied_through());
     if doubts.is_empty() || settings.repairs_per_day == 0 {
@@ -148,7 +149,8 @@ pub(super) fn compare_new_tables(access: &Access) {
 
 /// Orders a comparison of each table in which a DELETE has found no row. Changes up to `started_at` may be repeated ones.
 pub(super) fn compare_suspects(access: &Access, started_at: CommitTs) {
-    let (context, now) = (&access.context, access.context.applied_through());
+    let context = &access.context;
+    let now = access.context.applied_through();
     for (database, table) in access.doubts.take_suspects(started_at) {
         let name = context.settings.routes.source(&Name::new(&database, &table));
         if access.settings.repairs_per_day == 0 || access.purpose(&name).is_some() {
@@ -169,7 +171,8 @@ pub(super) fn compare_suspects(access: &Access, started_at: CommitTs) {
 
 /// Replaces a doubt about unknown tables with one about each table.
 async fn name_tables(access: &Access, doubt: &Doubt) -> Result<(), Failure> {
-    let (context, position) = (&access.context, access.context.applied_through());
+    let context = &access.context;
+    let position = access.context.applied_through();
     let schema = access.schema(position).await?;
     let names = schema.tables().into_iter().map(|table| context.settings.routes.target(&Name::of(table)));
     let names: Vec<Name> = names.filter(|name| name.is_in(doubt)).collect();

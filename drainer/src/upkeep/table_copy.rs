@@ -36,7 +36,8 @@ const MAX_SWAP_ATTEMPTS: u32 = 360;
 /// Carries out the order of a table. After a failure, the destination has the old table.
 pub(super) async fn run(access: &Access, journal: &mut Journal, name: &Name) -> Result<(), Failure> {
     let context = &access.context;
-    let (mut attempts, mut snapshots) = (0, 0);
+    let mut attempts = 0;
+    let mut snapshots = 0;
     let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(15));
     while let Some(order) = context.tables.with(name, |state| state.copy).flatten() {
         let Err(failure) = Box::pin(attempt(access, journal, name, order)).await else { return Ok(()) };
@@ -66,7 +67,8 @@ async fn attempt(
     name: &Name,
     order: CopyOrder,
 ) -> Result<(), Failure> {
-    let (context, now) = (&access.context, access.now().await?);
+    let context = &access.context;
+    let now = access.now().await?;
     let resumed = resumable(access, journal, name).await?;
     let snapshot = resumed.unwrap_or(now);
     context.keep_binlogs_after(Some(snapshot));
@@ -136,7 +138,8 @@ async fn resumable(access: &Access, journal: &mut Journal, name: &Name) -> Resul
         && copy.table.key() == name.key()
         && copy.target == access.context.settings.routes.target(&copy.table)
     {
-        let (mut session, temporary) = (access.session().await?, copy.temporary_name());
+        let mut session = access.session().await?;
+        let temporary = copy.temporary_name();
         let exists = session.has_table(&temporary.database, &temporary.table).await?;
         session.close().await;
         if exists {
@@ -169,7 +172,8 @@ async fn catch_up_and_swap(
     let mut catch_up = CatchUp::open(access, copy).await?;
     for _ in 0..MAX_SWAP_ATTEMPTS {
         show("its copy catches up")?;
-        let (mut session, planned_at) = (access.session().await?, context.applied_through());
+        let mut session = access.session().await?;
+        let planned_at = context.applied_through();
         let mut swap = Swap::plan(&mut session, &tables.source, &tables.target).await?;
         let mut is_fresh = true;
         for _ in 0..MAX_ROUNDS {
@@ -258,7 +262,9 @@ pub(super) async fn finish_swap(
     doubts.save().await?;
     journal.save(context, None).await?;
     context.tables.with(&copy.table, |state| {
-        (state.copy, state.problem, state.copied_as_of) = (None, None, Some(*position));
+        state.copy = None;
+        state.problem = None;
+        state.copied_as_of = Some(*position);
         state.is_lossy = !new_doubts.is_empty();
     });
     Ok(None)

@@ -105,9 +105,11 @@ fn transactions(disk: &Path, through: CommitTs) -> Vec<String> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn after_power_failures_the_files_have_each_transaction_once() {
     let mut random = StdRng::seed_from_u64(seed());
-    let (mut source, disk) = (Source::start().await, Disk::default());
+    let mut source = Source::start().await;
+    let disk = Disk::default();
     for _ in 0..rounds(8) {
-        let (sync, before) = (random.random_range(1..=14), savepoint(disk.path()));
+        let sync = random.random_range(1..=14);
+        let before = savepoint(disk.path());
         println!("the power fails at sync {sync}");
         disk.kill_at_sync(sync);
         let mut drainer = source.drainer("drainer", disk.path(), &disk.env());
@@ -122,7 +124,8 @@ async fn after_power_failures_the_files_have_each_transaction_once() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_checkpoint_survives_a_power_failure_with_its_files_and_the_known_stores() {
-    let (mut source, disk) = (Source::start().await, Disk::default());
+    let mut source = Source::start().await;
+    let disk = Disk::default();
     let mut drainer = source.drainer("drainer", disk.path(), &disk.env());
     let end = source.wait_for(&mut drainer, disk.path()).await;
     assert!(drainer.stop(PATIENCE).unwrap().success());
@@ -137,7 +140,8 @@ async fn a_checkpoint_survives_a_power_failure_with_its_files_and_the_known_stor
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_hole_before_the_first_checkpoint_is_cut_off() {
-    let (mut source, mut sync) = (Source::start().await, 0);
+    let mut source = Source::start().await;
+    let mut sync = 0;
     // Find the first sync of records.
     let (disk, file, mut bytes) = loop {
         let disk = Disk::default();
@@ -159,7 +163,8 @@ async fn a_hole_before_the_first_checkpoint_is_cut_off() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_disk_stops_the_drainer_and_the_next_start_continues() {
-    let (mut source, disk) = (Source::start().await, SmallDisk::mount(4 << 20));
+    let mut source = Source::start().await;
+    let disk = SmallDisk::mount(4 << 20);
     // The paths of this disk cannot be resolved, so the drainer takes its two directories for one.
     fs::create_dir_all(files(disk.path())).unwrap();
     let mut drainer = source.drainer("drainer", disk.path(), &[]);
@@ -176,7 +181,8 @@ async fn a_full_disk_stops_the_drainer_and_the_next_start_continues() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_failed_sync_stops_the_drainer_and_leaves_no_bytes_that_only_seem_written() {
-    let (mut source, disk) = (Source::start().await, Disk::default());
+    let mut source = Source::start().await;
+    let disk = Disk::default();
     let mut drainer = source.drainer("drainer", disk.path(), &disk.env());
     source.wait_for(&mut drainer, disk.path()).await;
     disk.fail_syncs("binlog-");
@@ -192,7 +198,8 @@ async fn a_failed_sync_stops_the_drainer_and_leaves_no_bytes_that_only_seem_writ
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_checkpoint_waits_for_a_disk_that_hangs() {
-    let (mut source, disk) = (Source::start().await, Disk::default());
+    let mut source = Source::start().await;
+    let disk = Disk::default();
     let mut drainer = source.drainer("drainer", disk.path(), &disk.env());
     source.wait_for(&mut drainer, disk.path()).await;
     disk.hang();

@@ -83,7 +83,8 @@ fn savepoint(site: &Site) -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_transaction_is_one_message_or_stops_the_drainer() {
-    let (site, broker) = (Site::new(), KafkaBroker::start(&[]).unwrap());
+    let site = Site::new();
+    let broker = KafkaBroker::start(&[]).unwrap();
     let pump = site.pump("pump").await;
     let mut client = Client::connect(&pump.addr().to_string()).await;
     client.put_schema(schema(&[&table(10, "t", 2, false)]), 2).await;
@@ -104,7 +105,8 @@ async fn a_transaction_is_one_message_or_stops_the_drainer() {
             ("kafka-max-message-size = 9000", "kafka-max-message-size"),
         ] {
             let mut drainer = start(&site, &broker, to);
-            let (status, log) = (drainer.wait(LIMIT).unwrap(), drainer.output());
+            let status = drainer.wait(LIMIT).unwrap();
+            let log = drainer.output();
             assert_eq!(status.code(), Some(2), "{log}");
             assert_eq!(log.contains("the topic refuses large messages"), to.is_empty(), "{log}");
             let error = format!("commit_ts {large} is too large for the topic {topic}: its message has 12");
@@ -127,11 +129,14 @@ async fn a_transaction_is_one_message_or_stops_the_drainer() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_checkpoint_of_the_original_may_be_in_a_database() {
-    let (site, broker, server) = (Site::new(), KafkaBroker::start(&[]).unwrap(), Mariadb::start().unwrap());
+    let site = Site::new();
+    let broker = KafkaBroker::start(&[]).unwrap();
+    let server = Mariadb::start().unwrap();
     let pump = site.pump("pump").await;
     let mut client = Client::connect(&pump.addr().to_string()).await;
     client.put_schema(schema(&[&table(10, "t", 2, false)]), 2).await;
-    let (already_sent, new) = (commit(&mut client, &[1]).await, commit(&mut client, &[2]).await);
+    let already_sent = commit(&mut client, &[1]).await;
+    let new = commit(&mut client, &[2]).await;
     let json = |ts: u64| format!(r#"{{"consistent":true,"commitTS":{ts},"ts-map":{{}},"schema-version":2}}"#);
     block_in_place(|| {
         let of_the_original = format!(
@@ -157,7 +162,8 @@ async fn the_checkpoint_of_the_original_may_be_in_a_database() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deleted_row_has_the_values_of_its_virtual_columns() {
-    let (site, broker) = (Site::new(), KafkaBroker::start(&[]).unwrap());
+    let site = Site::new();
+    let broker = KafkaBroker::start(&[]).unwrap();
     let pump = site.pump("pump").await;
     let mut client = Client::connect(&pump.addr().to_string()).await;
     let mut table = table(10, "t", 2, false);
@@ -177,7 +183,8 @@ async fn a_deleted_row_has_the_values_of_its_virtual_columns() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_topic_that_compresses_with_zstd_gets_a_warning() {
-    let (site, broker) = (Site::new(), KafkaBroker::start(&[("compression.type", "zstd")]).unwrap());
+    let site = Site::new();
+    let broker = KafkaBroker::start(&[("compression.type", "zstd")]).unwrap();
     block_in_place(|| start(&site, &broker, "").wait_for_output("compresses with zstd", LIMIT).unwrap());
 }
 

@@ -61,10 +61,13 @@ fn changes(table: &Table, bytes: usize, width: usize, rarely: i64) -> (Vec<Mutat
     let text = "x".repeat(width);
     let rows = (bytes / (width + 20)) as i64;
     let mut changes = Vec::new();
-    let (mut left, mut changed, mut sum) = (0, 0, 0);
+    let mut left = 0;
+    let mut changed = 0;
+    let mut sum = 0;
     for id in 0..rows {
         changes.push(insert_row(table, id + 1, &row(id, &text)).unwrap());
-        (left, sum) = (left + 1, sum + id);
+        left = left + 1;
+        sum = sum + id;
         // These rows are mostly in an earlier chunk.
         let old = id - 3000;
         if old >= 0 && old % rarely == 0 {
@@ -73,7 +76,8 @@ fn changes(table: &Table, bytes: usize, width: usize, rarely: i64) -> (Vec<Mutat
         }
         if old >= 0 && old % rarely == 25 {
             changes.push(delete_row(table, old + 1, &row(old, &text)).unwrap());
-            (left, sum) = (left - 1, sum - old);
+            left = left - 1;
+            sum = sum - old;
         }
     }
     (changes, left, changed, sum)
@@ -122,7 +126,8 @@ async fn is_applied_once_within_the_budget(server: &SqlServer) {
     let site = Site::new();
     let pump = site.pump("pump").await;
 
-    let (keyed, bare) = (table(10, "k", 2, true), table(11, "b", 3, false));
+    let keyed = table(10, "k", 2, true);
+    let bare = table(11, "b", 3, false);
     let schema = schema(&[&keyed, &bare]);
     server.sql("CREATE DATABASE d").unwrap();
     server.sql("CREATE TABLE d.k(id BIGINT PRIMARY KEY, v VARCHAR(4000))").unwrap();

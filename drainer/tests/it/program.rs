@@ -23,8 +23,10 @@ fn version_and_help_succeed() {
 #[test]
 fn exit_codes_tell_syntax_from_settings_and_failures() {
     let site = Site::new();
-    let (dir, data) = (site.path("cluster"), site.path("data"));
-    let (dir, data) = (dir.to_str().unwrap(), data.to_str().unwrap());
+    let dir = site.path("cluster");
+    let data = site.path("data");
+    let dir = dir.to_str().unwrap();
+    let data = data.to_str().unwrap();
     assert_eq!(drainer(&["-nonsense"]).status.code(), Some(2));
     let base = ["-addr", "127.0.0.1:0", "-cluster-dir", dir, "-data-dir", data];
     for (args, expected) in [

@@ -28,7 +28,8 @@ async fn state(site: &Site) -> NodeState {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_workload_arrives_through_crashes_and_restarts() {
     let site = Site::new();
-    let (a, b) = (site.pump("pump-a").await, site.pump("pump-b").await);
+    let a = site.pump("pump-a").await;
+    let b = site.pump("pump-b").await;
     let cluster = site.cluster();
     let seed = 42;
     let mut workload =

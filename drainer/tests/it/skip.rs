@@ -29,7 +29,8 @@ fn ddl(job: i64) -> PrewriteBody {
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_waited_for_is_named_and_what_is_not_wanted_is_left_out() {
     let site = Site::new();
-    let (first, second) = (table(10, "k", 2, true), table(11, "b", 3, false));
+    let first = table(10, "k", 2, true);
+    let second = table(11, "b", 3, false);
     let pump = site.pump("pump").await;
     let mut client = Client::connect(&pump.addr().to_string()).await;
     client.put_schema(schema(&[&first]), 2).await;
@@ -79,8 +80,10 @@ async fn an_order_for_a_stopped_drainer_leaves_the_table_in_doubt_until_it_is_tr
     let mut client = Client::connect(&pump.addr().to_string()).await;
     client.put_schema(schema(&[&table(10, "k", 2, true)]), 2).await;
     client.commit(ddl(100)).await;
-    let (unwanted, last) = (client.commit(rows(1)).await, client.commit(rows(2)).await);
-    let (registry, id) = (site.cluster().registry(), NodeId::new("drainer-1").unwrap());
+    let unwanted = client.commit(rows(1)).await;
+    let last = client.commit(rows(2)).await;
+    let registry = site.cluster().registry();
+    let id = NodeId::new("drainer-1").unwrap();
     registry.order_skip(&id, CommitTs::new(unwanted)).await.unwrap();
 
     let drainer = site.drainer().await;
@@ -103,7 +106,8 @@ async fn an_order_for_a_stopped_drainer_leaves_the_table_in_doubt_until_it_is_tr
     assert!(http(&drainer.addr, "PUT /trust/d.k").await.contains("is no longer in doubt"));
     drainer.crash().await;
 
-    let (drainer, last) = (site.drainer().await, client.commit(rows(3)).await);
+    let drainer = site.drainer().await;
+    let last = client.commit(rows(3)).await;
     eventually("it does not go on", async || site.checkpoint().await.raw() >= last).await;
     let status = http(&drainer.addr, "GET /status").await;
     assert!(status.contains(r#""TablesInDoubt":[]"#), "{status}");

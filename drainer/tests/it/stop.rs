@@ -16,8 +16,10 @@ async fn a_drainer_that_stops_does_not_start_again_after_a_failover() {
     let mut config = site.config();
     config.syncer.db_type = "mysql".to_owned();
     let to = &mut config.syncer.to;
-    (to.path, to.host, to.port, to.user) =
-        (String::new(), "127.0.0.1".to_owned(), server.port().into(), "root".to_owned());
+    to.path = String::new();
+    to.host = "127.0.0.1".to_owned();
+    to.port = server.port().into();
+    to.user = "root".to_owned();
     // The sink tells a restart by the server's uptime.
     let is_ready = "SELECT 1 FROM tidb_binlog.checkpoint, information_schema.global_status \
                     WHERE variable_name = 'UPTIME' AND variable_value > 8";

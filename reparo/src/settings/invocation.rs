@@ -117,7 +117,8 @@ impl Invocation {
 
     /// Returns the full backup to load before the binlogs.
     pub(super) fn backup_to_load(&self, is_loaded: bool) -> Option<BackupToLoad> {
-        let (path, time_zone) = (self.flags.full_backup.clone(), self.flags.backup_time_zone.clone());
+        let path = self.flags.full_backup.clone();
+        let time_zone = self.flags.backup_time_zone.clone();
         has_path(&path).then_some(BackupToLoad { path, is_loaded, time_zone })
     }
 

@@ -51,12 +51,14 @@ impl Output {
         let [into, format, dest_type] =
             [("into", &flags.into), ("format", &flags.format), ("dest-type", &flags.dest_type)]
                 .map(|(name, text)| (name, has_text(text)));
-        let (out, dest_path) = (("out", has_path(&flags.out)), ("dest-path", has_path(&flags.dest_path)));
+        let out = ("out", has_path(&flags.out));
+        let dest_path = ("dest-path", has_path(&flags.dest_path));
         refuse_both(into, &[format, out, dest_type, dest_path])?;
         refuse_both(format, &[dest_type])?;
         refuse_both(out, &[dest_path])?;
 
-        let (format, dest_type) = (flags.format.trim(), flags.dest_type.trim());
+        let format = flags.format.trim();
+        let dest_type = flags.dest_type.trim();
         let kind = match (format, dest_type) {
             ("text", _) | ("", "" | "print") => Kind::Text,
             ("sql", _) | ("", "sql") => Kind::Sql,

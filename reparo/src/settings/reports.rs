@@ -43,7 +43,8 @@ pub(super) fn diff(invocation: &Invocation, env: Env) -> Result<DiffSettings, Er
 }
 
 pub(super) fn check(invocation: &Invocation, env: Env) -> Result<ProveSettings, Error> {
-    let (range, output) = (invocation.range()?, &invocation.output);
+    let range = invocation.range()?;
+    let output = &invocation.output;
     let destination = output.database(env)?;
     match output.kind {
         Kind::Text if output.has_path() => invalid(

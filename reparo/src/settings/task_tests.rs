@@ -160,7 +160,8 @@ fn flags_without_effect_are_refused() {
         let restart = refused_pumps(command, &["-restart"]);
         assert_eq!(restart.contains("works only for a restore"), command != Command::Undo, "{restart}");
     }
-    let (sqlite, path) = ("-dest-type=sqlite", "-dest-path=f");
+    let sqlite = "-dest-type=sqlite";
+    let path = "-dest-path=f";
     for command in [Command::Restore, Command::Plan] {
         for flag in ["-until-next-ddl", "-txn-batch=20", "-c=2", "-safe-mode", "-dry-run"] {
             assert_eq!(refused_pumps(command, &[flag]), "");

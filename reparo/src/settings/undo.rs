@@ -77,7 +77,8 @@ pub(super) fn options(flags: &Flags) -> Result<UndoOptions, Error> {
         );
     }
     let mut options = UndoOptions::default();
-    (options.by_column, options.with_dependents) = (flags.by_column, flags.with_dependents);
+    options.by_column = flags.by_column;
+    options.with_dependents = flags.with_dependents;
     options.rows_per_second = NonZeroU32::new(rate);
     Ok(options)
 }

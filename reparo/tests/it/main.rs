@@ -24,7 +24,8 @@ async fn timers_and_signals_work_while_a_long_table_is_read() {
         let files = directories.flat_map(|entry| std::fs::read_dir(entry.unwrap().path()).unwrap());
         files.map(|file| file.unwrap().metadata().unwrap().len()).sum()
     };
-    let (mut seen, mut longest_pause) = (0_u64, 0_u64);
+    let mut seen = 0_u64;
+    let mut longest_pause = 0_u64;
     let timer = async {
         loop {
             tokio::time::sleep(Duration::from_millis(1)).await;

@@ -90,7 +90,8 @@ async fn record_pumps(context: &SharedContext, renews_times: bool) -> Result<boo
         false => context.time.now().await.ok(),
     };
     let Some(now) = now else { return Ok(false) };
-    let (store, history) = (context.store.clone(), context.history.clone());
+    let store = context.store.clone();
+    let history = context.history.clone();
     let own_id = context.node.id().clone();
     let written = tokio::task::spawn_blocking(move || {
         // The write goes on if the caller is cancelled.

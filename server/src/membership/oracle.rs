@@ -165,7 +165,8 @@ mod tests {
         for now in [1_000, 1_000, 900, 1_001] {
             let ts = state.last_of_next(now, 1);
             assert!(ts > previous, "at {now}");
-            (previous, state.last_ts) = (ts, ts);
+            previous = ts;
+            state.last_ts = ts;
         }
         assert_eq!(previous.physical(), 1_001);
     }

@@ -138,8 +138,8 @@ impl Rivals {
             );
         }
         self.last_seen = Some(interval.through);
-        let (store, gap) =
-            (context.store.clone(), Range { after: recently_seen.unwrap_or(interval.after), ..interval });
+        let store = context.store.clone();
+        let gap = Range { after: recently_seen.unwrap_or(interval.after), ..interval };
         if !matches!(
             tokio::task::spawn_blocking(move || store.record_gap_of_other_pump(gap)).await,
             Ok(Ok(()))

@@ -95,8 +95,10 @@ impl RegistryCopy {
         let mut changes = self.entries.subscribe();
         let mut has_changed = true;
         loop {
-            let (entries, store) = (changes.borrow_and_update().clone(), self.store.clone());
-            let (pumps, drainers) = (names(&entries.pumps), names(&entries.drainers));
+            let entries = changes.borrow_and_update().clone();
+            let store = self.store.clone();
+            let pumps = names(&entries.pumps);
+            let drainers = names(&entries.drainers);
             let save = move || {
                 let bytes = serde_json::to_vec(&entries).map_err(|error| error.to_string())?;
                 store.put_meta(META, &bytes).map_err(|error| error.to_string())

@@ -14,14 +14,16 @@ const MAX_SHOWN: usize = 20;
 
 /// Runs until the pump stops.
 pub(crate) async fn run(context: SharedContext) {
-    let (mut watcher, mut shown) = (None, Vec::new());
+    let mut watcher = None;
+    let mut shown = Vec::new();
     while context.stop.run_until_cancelled(tokio::time::sleep(POLL_INTERVAL)).await.is_some() {
         // A large record needs a temporary file, which must not take the last free space.
         if context.disk.shortage().is_some() {
             continue;
         }
-        let (store, index, stop) =
-            (context.store.clone(), context.history.index().clone(), context.stop.clone());
+        let store = context.store.clone();
+        let index = context.history.index().clone();
+        let stop = context.stop.clone();
         let reading = tokio::task::spawn_blocking(move || {
             let accidents = watcher
                 .get_or_insert_with(|| Box::new(AccidentWatcher::new(store, index)))
@@ -39,11 +41,14 @@ pub(crate) async fn run(context: SharedContext) {
 
 /// Replaces the series with the labels `old`. Returns the labels of the new ones.
 fn show(context: &Context, accidents: &[Accident], old: &[[String; 6]]) -> Vec<[String; 6]> {
-    let (gauges, mut shown) = (&context.metrics.accidents, Vec::new());
+    let gauges = &context.metrics.accidents;
+    let mut shown = Vec::new();
     for accident in accidents.iter().rev().filter(|accident| accident.undone != Undone::Yes).take(MAX_SHOWN) {
-        let (commit_ts, command) = (accident.record.commit_ts, accident.command(&source_flags(context)));
-        let (cluster, node, what) =
-            (context.cluster.to_string(), context.node.id().to_string(), accident.kind.name().to_owned());
+        let commit_ts = accident.record.commit_ts;
+        let command = accident.command(&source_flags(context));
+        let cluster = context.cluster.to_string();
+        let node = context.node.id().to_string();
+        let what = accident.kind.name().to_owned();
         let labels = [cluster, node, accident.table.clone(), what, commit_ts.to_string(), command];
         gauges.with_label_values(&labels).set((commit_ts.ts().physical() / 1000) as i64);
         shown.push(labels);

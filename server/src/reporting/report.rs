@@ -29,7 +29,8 @@ pub(crate) async fn run(context: SharedContext) {
 }
 
 fn read_store(history: &History) -> Result<StoreReport, String> {
-    let (store, snapshot) = (history.store(), history.snapshot());
+    let store = history.store();
+    let snapshot = history.snapshot();
     let pump = store.node_id();
     let gaps = snapshot.gaps();
     let newest_gap_end = gaps.iter().map(|gap| gap.range.through).max().unwrap_or_default();

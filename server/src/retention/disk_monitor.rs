@@ -38,7 +38,8 @@ fn measure(context: &Context) -> Result<Disk, String> {
 
 /// While there is too little space, runs GC every minute.
 async fn watch_shortage(context: &Context) {
-    let (mut is_full, mut gc_requested_at) = (false, None);
+    let mut is_full = false;
+    let mut gc_requested_at = None;
     loop {
         match context.disk.shortage() {
             Some(DiskShortage { available, limit }) => {
@@ -57,7 +58,8 @@ async fn watch_shortage(context: &Context) {
                 }
             }
             None if is_full => {
-                (is_full, gc_requested_at) = (false, None);
+                is_full = false;
+                gc_requested_at = None;
                 tracing::info!("there is enough space again: the pump accepts prewrites");
             }
             None => {}

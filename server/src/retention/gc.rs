@@ -105,7 +105,8 @@ async fn delete_old_binlogs(context: &SharedContext) {
     // Read the watermark first. A jump that it has passed is then in `run_time`.
     let watermark = context.store.watermark();
     let run_time = context.run_time.lock().clone();
-    let (retention, retention_limit) = (context.settings.retention, context.settings.retention_limit);
+    let retention = context.settings.retention;
+    let retention_limit = context.settings.retention_limit;
     let mut plan = make_plan(watermark, &run_time, retention, retention_limit, &drainers);
     if let Some(archive) = &context.settings.archive {
         let expired = archive.retention.map(|age| run_time.position_at_age(watermark, age));
@@ -120,8 +121,8 @@ async fn delete_old_binlogs(context: &SharedContext) {
     }
     context.metrics.gc_target_ts.set(as_gauge(plan.target));
     // If there is nothing to delete, keep the safe point, so that readers may still start below `target`.
-    let (store, range) =
-        (context.store.clone(), Range { after: context.store.safe_point(), through: plan.target });
+    let store = context.store.clone();
+    let range = Range { after: context.store.safe_point(), through: plan.target };
     let has_no_records = move || Ok::<_, binlog_storage::Error>(store.scan(range)?.next_batch(1)?.is_empty());
     if matches!(tokio::task::spawn_blocking(has_no_records).await, Ok(Ok(true))) {
         context.metrics.done_gc_ts.set(as_gauge(plan.target));
@@ -136,7 +137,8 @@ async fn delete_old_binlogs(context: &SharedContext) {
     }
     // If GC purges unread records, it records a gap that starts at the lowest checkpoint.
     let lowest_checkpoint = plan.losing_drainers.iter().map(checkpoint).min();
-    let (store, target) = (context.store.clone(), plan.target);
+    let store = context.store.clone();
+    let target = plan.target;
     let shared = context.clone();
     let delete = move || {
         let records_before = estimated_records(&store);

@@ -143,7 +143,8 @@ mod tests {
 
     #[test]
     fn a_request_takes_half_of_what_is_free_and_one_may_take_more() {
-        let (budget, client) = (Budget::new(100), Client::default());
+        let budget = Budget::new(100);
+        let client = Client::default();
         let half = take(&budget, &client, 50).unwrap();
         let quarter = take(&budget, &client, 25).unwrap();
         assert_eq!(budget.reserved_bytes(), 75);

@@ -193,7 +193,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_slow_request_is_refused_only_while_others_wait() {
-        let (budget, client) = (Budget::new(100), Client::default());
+        let budget = Budget::new(100);
+        let client = Client::default();
         let permit = budget.reserve(&client, 1000).await.unwrap();
         let mut arrival = ArrivalCheck::new(permit, SHORT);
         assert!(!is_refused(&mut arrival, false).await, "nobody waits");

@@ -80,7 +80,8 @@ impl RequestDispatcher {
         if !request.headers().contains_key(ENCODING_HEADER) {
             request.headers_mut().remove(ACCEPT_ENCODING_HEADER);
         }
-        let (budget, client) = (self.budget.clone(), self.client.clone());
+        let budget = self.budget.clone();
+        let client = self.client.clone();
         Box::pin(async move {
             let (mut head, body) = request.into_parts();
             let (body, permit) = match RequestBody::open(body, &budget, &client).await {
@@ -118,7 +119,8 @@ impl hyper::service::Service<Request<Incoming>> for RequestDispatcher {
     type Future = ResponseFuture;
 
     fn call(&self, request: Request<Incoming>) -> ResponseFuture {
-        let (path, limit) = (request.uri().path(), self.message_limit(&request));
+        let path = request.uri().path();
+        let limit = self.message_limit(&request);
         if path == PullService::PATH {
             self.call_grpc(self.pull.clone(), request)
         } else if is_method_of(&self.pump, path) {

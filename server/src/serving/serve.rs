@@ -86,7 +86,8 @@ impl Services {
         socket: Option<UnixListener>,
     ) -> Result<(Self, Acceptor), Error> {
         let handshake = Handshake::new(&context.settings.security)?;
-        let (mut thread_ends, mut threads) = (Vec::new(), Vec::new());
+        let mut thread_ends = Vec::new();
+        let mut threads = Vec::new();
         for index in 0..context.settings.service_threads {
             let (connections, end) = start_thread(index, context.clone(), handshake.clone())?;
             threads.push(connections);

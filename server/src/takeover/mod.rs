@@ -101,7 +101,8 @@ impl Takeover<'_> {
                 self.now.into()
             }
             Some(unread) => {
-                let (node, through) = (self.store.node_id(), binlogs.through);
+                let node = self.store.node_id();
+                let through = binlogs.through;
                 return Err(Error::UnreadBinlogs { node, unread, through });
             }
         };

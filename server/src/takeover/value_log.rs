@@ -215,7 +215,8 @@ impl Record {
     /// Seeks to the payload, reads it, and verifies its checksum.
     fn is_complete(&self, file: &mut (impl Read + Seek)) -> io::Result<bool> {
         file.seek(SeekFrom::Start(self.offset + HEADER_BYTES))?;
-        let (mut checksum, mut remaining) = (!0_u32, self.header.length);
+        let mut checksum = !0_u32;
+        let mut remaining = self.header.length;
         let mut buffer = vec![0; 64 << 10];
         while remaining > 0 {
             let count = file.read(&mut buffer[..remaining.min(64 << 10) as usize])?;

@@ -186,9 +186,11 @@ mod tests {
             None
         });
         let store = Store::open(dir.path(), options).unwrap();
-        let (writer, stop) = (StoreWriter::new(), CancellationToken::new());
+        let writer = StoreWriter::new();
+        let stop = CancellationToken::new();
         let carrying = tokio::spawn(writer.clone().run(store, stop.clone()));
-        let (budget, client) = (Budget::new(100), Client::default());
+        let budget = Budget::new(100);
+        let client = Client::default();
         let prewrite = Write::Prewrite(binlog_storage::Prewrite {
             start_ts: StartTs::new(5),
             schema_version: binlog_types::SchemaVersion(1),

@@ -68,8 +68,9 @@ pub(crate) async fn take_over_oracle(context: SharedContext, cluster: EmbeddedCl
         if context.time.embedded().is_some() {
             continue;
         }
-        let (id, host, cluster) =
-            (context.node.id().clone(), context.node.host().to_owned(), cluster.clone());
+        let id = context.node.id().clone();
+        let host = context.node.host().to_owned();
+        let cluster = cluster.clone();
         match tokio::task::spawn_blocking(move || cluster.claim_oracle(&id, &host)).await {
             Ok(Ok(Some(oracle_lock))) => {
                 tracing::info!(above = %oracle_lock.ceiling(), "this pump now gives out the cluster's timestamps");

@@ -59,7 +59,8 @@ fn up_to(through: i64) -> ScanRequest {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn readers_find_what_gc_has_deleted_and_gc_waits_for_the_archive() {
-    let (root, server) = (Root::new(), S3Server::start());
+    let root = Root::new();
+    let server = S3Server::start();
     let settings = with_archive(&root, &server);
     let mut pump = TestPump::start_with(root, settings).await;
     let (first, one) = pump.client.transaction(1, 3 << 20).await;
@@ -97,7 +98,8 @@ async fn readers_find_what_gc_has_deleted_and_gc_waits_for_the_archive() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn with_a_full_disk_gc_passes_the_archive_and_records_a_gap() {
-    let (root, server) = (Root::new(), S3Server::start());
+    let root = Root::new();
+    let server = S3Server::start();
     let available = Arc::new(AtomicU64::new(1000));
     let mut settings = with_archive(&root, &server);
     settings.storage.stop_write_at_available_space = ByteSize(50);
@@ -120,7 +122,8 @@ async fn with_a_full_disk_gc_passes_the_archive_and_records_a_gap() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_archive_forgets_binlogs_after_its_days() {
-    let (root, server) = (Root::new(), S3Server::start());
+    let root = Root::new();
+    let server = S3Server::start();
     let settings = Config { archive_days: "1s".to_owned(), ..with_archive(&root, &server) };
     let mut pump = TestPump::start_with(root, settings).await;
     let (old, _) = pump.client.transaction(1, 10).await;
@@ -131,7 +134,8 @@ async fn the_archive_forgets_binlogs_after_its_days() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_bucket_without_write_permission_is_found_at_the_start() {
-    let (root, server) = (Root::new(), S3Server::start());
+    let root = Root::new();
+    let server = S3Server::start();
     server.set_fault(S3Fault::ReadOnly);
     let error = binlog_server::start(with_archive(&root, &server)).await.unwrap_err().to_string();
     assert!(error.starts_with("archive: no permission to write s3://binlog/pumps/store-"), "{error}");

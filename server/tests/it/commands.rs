@@ -54,7 +54,8 @@ fn exit_codes_tell_syntax_from_settings() {
     }
     // The address is in use, so the pump can be created, but not started.
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let (addr, root) = (taken.local_addr().unwrap().to_string(), Root::new());
+    let addr = taken.local_addr().unwrap().to_string();
+    let root = Root::new();
     let output = pump(&[
         "-addr",
         &addr,

@@ -52,7 +52,8 @@ async fn start(root: &Root, addr: &str) -> (Program, Client) {
 async fn what_was_acknowledged_outlives_kill_9() {
     let root = Root::new();
     let addr = format!("127.0.0.1:{}", free_port());
-    let (mut acknowledged, mut open) = (Vec::new(), Vec::new());
+    let mut acknowledged = Vec::new();
+    let mut open = Vec::new();
     for _ in 0..2 {
         let (mut program, mut client) = start(&root, &addr).await;
         for p in open.drain(..) {

@@ -41,8 +41,9 @@ impl Pump {
         env: &[(&str, &str)],
     ) -> Self {
         let addr = format!("127.0.0.1:{}", free_port());
-        let (cluster, data, config) =
-            (text(&root.cluster_dir()), text(&data_dir), text(&root.0.path().join("pump.toml")));
+        let cluster = text(&root.cluster_dir());
+        let data = text(&data_dir);
+        let config = text(&root.0.path().join("pump.toml"));
         let args = ["-addr", &addr, "-cluster-dir", &cluster, "-data-dir", &data, "-config", &config];
         let args = args.into_iter().chain(["-node-id=pump", "-fake-binlog-interval=1"]);
         let mut process = Process::start_with_env(env!("CARGO_BIN_EXE_pump"), args, env).unwrap();
@@ -166,7 +167,8 @@ async fn a_disk_that_hangs_delays_writes_but_not_reads() {
     let p = prewrite(pump.client.ts().await, 1, 10);
 
     disk.hang();
-    let (mut other, sent) = (pump.client.clone(), p.clone());
+    let mut other = pump.client.clone();
+    let sent = p.clone();
     let written = tokio::spawn(async move { other.send(&sent).await });
     assert!(wait_until(PATIENCE, || disk.has_waited()));
     let status = timeout(PATIENCE, pump.client.write(Bytes::new())).await.expect("no answer").unwrap_err();

@@ -25,7 +25,8 @@ async fn idle_connections_do_not_block_new_clients() {
     let root = Root::new();
     let port = binlog_testkit::free_port();
     let addr = format!("127.0.0.1:{port}");
-    let (cluster, data) = (text(&root.cluster_dir()), text(&root.data_dir()));
+    let cluster = text(&root.cluster_dir());
+    let data = text(&root.data_dir());
     let command = format!(
         "ulimit -n {FILES}; exec {} -addr {addr} -cluster-dir {cluster} -data-dir {data}",
         env!("CARGO_BIN_EXE_pump")
@@ -105,11 +106,13 @@ async fn a_long_schema_history_keeps_nobody_waiting() {
 
     let root = Root::new();
     let addr = format!("127.0.0.1:{}", binlog_testkit::free_port());
-    let (pd, data) = (cluster.url(), text(&root.data_dir()));
+    let pd = cluster.url();
+    let data = text(&root.data_dir());
     let args = ["-addr", &addr, "-pd-urls", &pd, "-data-dir", &data];
     let mut pump = Process::start(env!("CARGO_BIN_EXE_pump"), args).unwrap();
     pump.wait_for_output("pump is online", PATIENCE).unwrap();
-    let (begun, mut slowest) = (Instant::now(), Duration::ZERO);
+    let begun = Instant::now();
+    let mut slowest = Duration::ZERO;
     loop {
         let asked = Instant::now();
         let mut client = timeout(PATIENCE, Client::connect(&addr)).await.expect("no connection is taken");

@@ -28,7 +28,8 @@ fn fill(dir: &std::path::Path, cluster: u64) {
     let (sender, counts) = channel();
     let sink: Arc<dyn WriteCallback> = Arc::new(Count(sender));
     let late = |n: u64| {
-        let (start_ts, commit_ts) = (StartTs::new(10 * n), CommitTs::new(10 * n + 5));
+        let start_ts = StartTs::new(10 * n);
+        let commit_ts = CommitTs::new(10 * n + 5);
         (n, Write::Commit(Commit { start_ts, commit_ts, extra: Bytes::new() }))
     };
     store.submit((1..=GAPS).map(late).collect(), &sink);

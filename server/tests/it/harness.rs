@@ -155,7 +155,8 @@ impl Client {
         let start_from = Some(Pos { suffix: 0, offset: after });
         let request = PullBinlogReq { cluster_id: self.hello.cluster_id, start_from };
         let mut stream = self.pump.pull_binlogs(request).await.unwrap().into_inner();
-        let (mut payloads, mut last) = (Vec::new(), after);
+        let mut payloads = Vec::new();
+        let mut last = after;
         while last < through {
             let entity = stream.message().await.unwrap().expect("the stream ends").entity.unwrap();
             let meta = entity.meta.unwrap();

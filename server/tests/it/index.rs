@@ -42,7 +42,8 @@ fn write_old_store(root: &Root) {
         builder.column("id", ColumnType::bigint()).primary_key(&["id"]).build()
     };
     let object = |kind: ObjectKind, id: i64, json: Vec<u8>| {
-        let (kind, json) = (kind as i32, json.into());
+        let kind = kind as i32;
+        let json = json.into();
         let object =
             SchemaObject { kind, id, schema_version: 1, parent_id: 1, json, ..SchemaObject::default() };
         SchemaEntry { kind: kind as u8, id, schema_version: VERSION, value: object.encode_to_vec().into() }
@@ -52,7 +53,8 @@ fn write_old_store(root: &Root) {
     entries.extend((10..20).map(|id| object(ObjectKind::Table, id, table_json(&table(id)))));
     store.put_schema(entries, VERSION).unwrap();
     for minute in 0..MINUTES {
-        let (start_ts, commit_ts) = (StartTs::new(ts(minute, 0)), CommitTs::new(ts(minute, 10)));
+        let start_ts = StartTs::new(ts(minute, 0));
+        let commit_ts = CommitTs::new(ts(minute, 10));
         let table = table(10 + (minute % 10) as i64);
         let row = insert_row(&table, minute as i64, &vec![Some(Value::Int(minute as i64))]).unwrap();
         let value = prewrite_value(VERSION, vec![(table.id, vec![row])]);
@@ -77,7 +79,8 @@ struct Scanned {
 
 async fn scan(client: &mut Client, request: ScanRequest) -> (Scanned, Option<Kind>) {
     let mut stream = client.store.scan(request).await.unwrap().into_inner();
-    let (mut scanned, mut complete_through) = (Scanned::default(), 0);
+    let mut scanned = Scanned::default();
+    let mut complete_through = 0;
     loop {
         match stream.message().await {
             Ok(Some(response)) => {

@@ -134,7 +134,8 @@ async fn another_pump_takes_over_the_oracle() {
     other.node_id = "pump-2".to_owned();
     other.data_dir = first.root.0.path().join("pump-2");
     let second = binlog_server::start(other).await.unwrap();
-    let (addr, cluster_id) = (second.addr(), first.client.hello.cluster_id);
+    let addr = second.addr();
+    let cluster_id = first.client.hello.cluster_id;
     let running = tokio::spawn(second.run_until(std::future::pending()));
     let last = first.client.ts().await as u64;
     let root = first.stop().await;

@@ -123,7 +123,8 @@ async fn large_prewrites_wait_for_the_memory_budget() {
     }
     let sent = join_all(writers.iter_mut().zip(&prewrites).map(|(writer, p)| writer.send(p)));
     let mut sending = std::pin::pin!(timeout(PATIENCE, sent));
-    let (mut peak, mut queued) = (0, 0);
+    let mut peak = 0;
+    let mut queued = 0;
     let answers = loop {
         tokio::select! {
             answers = &mut sending => break answers.expect("some writer starves"),

@@ -81,7 +81,8 @@ async fn replies_are_the_originals() {
 async fn connections_have_tcp_keepalive() {
     let pump = TestPump::start().await;
     let idle = tokio::net::TcpStream::connect(&pump.addr).await.unwrap();
-    let (port, peer) = (pump.addr.rsplit_once(':').unwrap().1, idle.local_addr().unwrap().port());
+    let port = pump.addr.rsplit_once(':').unwrap().1;
+    let peer = idle.local_addr().unwrap().port();
     let port: u16 = port.parse().unwrap();
     // Each line has the local and the remote address, the state (01: connected), …, and 02 if a keep-alive timer runs.
     let watched = || {

@@ -10,10 +10,12 @@ use crate::http::request;
 async fn commits_out_of_order_come_in_order() {
     let mut pump = TestPump::start().await;
     let client = &mut pump.client;
-    let (a, b) = (prewrite(client.ts().await, 1, 10), prewrite(client.ts().await, 2, 5_000_000));
+    let a = prewrite(client.ts().await, 1, 10);
+    let b = prewrite(client.ts().await, 2, 5_000_000);
     client.send(&a).await.unwrap();
     client.send(&b).await.unwrap();
-    let (first, second) = (commit(&b, client.ts().await), commit(&a, client.ts().await));
+    let first = commit(&b, client.ts().await);
+    let second = commit(&a, client.ts().await);
     client.send(&second).await.unwrap();
     client.send(&first).await.unwrap();
     let expected = [joined(&b, &first), joined(&a, &second)];

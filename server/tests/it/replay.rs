@@ -71,7 +71,8 @@ async fn schema(client: &mut Client, need_version: i64) -> (Vec<SchemaObject>, i
     let request =
         SchemaRequest { after_version: -1, need_version, wait_millis: 30_000, ..Default::default() };
     let mut stream = client.store.schema(request).await.unwrap().into_inner();
-    let (mut objects, mut complete) = (Vec::new(), 0);
+    let mut objects = Vec::new();
+    let mut complete = 0;
     while let Some(response) = stream.message().await.unwrap() {
         objects.extend(response.objects);
         complete = response.complete_version;

@@ -14,7 +14,9 @@ use crate::harness::{Client, TestPump, commit, prewrite};
 
 pub(crate) async fn scan(client: &mut Client, request: ScanRequest) -> Result<Vec<u64>, tonic::Status> {
     let mut stream = client.store.scan(request).await?.into_inner();
-    let (mut found, mut complete, mut ended) = (Vec::new(), 0, false);
+    let mut found = Vec::new();
+    let mut complete = 0;
+    let mut ended = false;
     while let Some(response) = stream.message().await? {
         assert!(!ended, "something after the end");
         assert!(response.complete_through >= complete);

@@ -44,8 +44,10 @@ async fn schema(client: &mut Client, request: SchemaRequest) -> Result<Vec<Schem
 #[tokio::test(flavor = "multi_thread")]
 async fn the_history_comes_in_order_and_survives_a_restart() {
     let mut pump = TestPump::start().await;
-    let (db, job) = (object(ObjectKind::Database, 1, 1), object(ObjectKind::Job, 100, 2));
-    let (v2, v3) = (object(ObjectKind::Table, 10, 2), object(ObjectKind::Table, 10, 3));
+    let db = object(ObjectKind::Database, 1, 1);
+    let job = object(ObjectKind::Job, 100, 2);
+    let v2 = object(ObjectKind::Table, 10, 2);
+    let v3 = object(ObjectKind::Table, 10, 3);
     put(&mut pump.client, vec![v3.clone(), db.clone(), v2.clone(), job.clone()], 3).await;
     let mut pump = pump.restart().await;
     let all =
@@ -62,7 +64,8 @@ async fn the_history_comes_in_order_and_survives_a_restart() {
 #[tokio::test(flavor = "multi_thread")]
 async fn steps_have_a_field_of_their_own() {
     let mut pump = TestPump::start().await;
-    let (table, step) = (object(ObjectKind::Table, 10, 2), object(ObjectKind::EnforcedIndexes, 10, 3));
+    let table = object(ObjectKind::Table, 10, 2);
+    let step = object(ObjectKind::EnforcedIndexes, 10, 3);
     put(&mut pump.client, vec![table.clone(), step.clone()], 3).await;
     let mut pump = pump.restart().await;
     let all = SchemaRequest { after_version: -1, ..Default::default() };
@@ -147,7 +150,8 @@ async fn a_create_that_runs_at_the_start_is_read_from_its_job() {
         ..Database::default()
     };
     let begin = |version: i64| {
-        let (new, at) = (database(version), cluster.now());
+        let new = database(version);
+        let at = cluster.now();
         let diff = format!(r#"{{"version":{version},"type":1,"schema_id":{},"table_id":0}}"#, new.id);
         cluster.put(diff_key(SchemaVersion(version)), at, Some(diff.as_bytes()));
         cluster.put(schema_version_key(), at, Some(version.to_string().as_bytes()));
@@ -171,7 +175,8 @@ async fn a_create_that_runs_at_the_start_is_read_from_its_job() {
     let mut pump = replay::start(&cluster, 0).await;
     for version in 1..=2 {
         // The pump reads its first snapshot some scans after the jobs. Finish the job only when both are read.
-        let (started, scans) = (Instant::now(), cluster.calls("KvScan"));
+        let started = Instant::now();
+        let scans = cluster.calls("KvScan");
         while cluster.calls("KvScan") < scans + 6 {
             assert!(started.elapsed() < Duration::from_secs(20), "nobody reads the schema");
             tokio::time::sleep(Duration::from_millis(20)).await;

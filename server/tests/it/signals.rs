@@ -14,7 +14,8 @@ const PATIENCE: Duration = Duration::from_secs(60);
 fn start(root: &Root, pd: &str) -> Process {
     let file = root.0.path().join("pump.toml");
     std::fs::write(&file, "[storage]\nstop-write-at-available-space = \"0\"\n").unwrap();
-    let (file, data) = (text(&file), text(&root.data_dir()));
+    let file = text(&file);
+    let data = text(&root.data_dir());
     let args = ["-config", &file, "-addr", "127.0.0.1:0", "-pd-urls", pd, "-data-dir", &data];
     Process::start(env!("CARGO_BIN_EXE_pump"), args).unwrap()
 }
@@ -34,7 +35,8 @@ fn a_start_that_waits_for_pd_can_be_ended() {
 /// A new pump waits because it cannot notify a drainer.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_start_that_waits_for_drainers_can_be_ended() {
-    let (root, cluster) = (Root::new(), FakeCluster::start().unwrap());
+    let root = Root::new();
+    let cluster = FakeCluster::start().unwrap();
     let registry = Registry::etcd(&[cluster.url()], &TlsConfig::default()).await.unwrap();
     let gone = NodeStatus::new(NodeId::new("gone").unwrap(), "127.0.0.1:1", NodeState::Online);
     registry.put(NodeKind::Drainer, &gone).await.unwrap();
@@ -52,7 +54,8 @@ async fn a_start_that_waits_for_drainers_can_be_ended() {
 
 #[test]
 fn the_first_signal_pauses_and_the_second_one_ends_at_once() {
-    let (first, second) = (Root::new(), Root::new());
+    let first = Root::new();
+    let second = Root::new();
     let mut cluster = FakeCluster::start().unwrap();
     let mut pump = start(&first, &cluster.url());
     pump.wait_for_output("pump is online", PATIENCE).unwrap();

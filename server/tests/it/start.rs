@@ -33,7 +33,8 @@ async fn connections_are_refused_until_the_pump_can_answer() {
     settings.cluster_dir = String::new();
     settings.pd_urls = vec![format!("http://{}", silent.local_addr().unwrap())];
     settings.addr = free_addr();
-    let (addr, named) = (settings.addr.clone(), root.data_dir().join(".node"));
+    let addr = settings.addr.clone();
+    let named = root.data_dir().join(".node");
     let starting = tokio::spawn(binlog_server::start(settings.clone()));
     let has_its_address = async {
         while !named.exists() {

@@ -37,7 +37,8 @@ async fn a_commit_ts_from_the_future_does_not_move_the_watermark() {
             assert_eq!(pulled, [binlog]);
             last = at;
         }
-        let (watermark, now) = (hello(&mut pump).await.0, pump.client.ts().await as u64);
+        let watermark = hello(&mut pump).await.0;
+        let now = pump.client.ts().await as u64;
         assert!(watermark <= now, "{watermark} is ahead of {now}");
         pump = pump.restart().await;
     }

@@ -53,7 +53,8 @@ async fn hello(port: u16, authority: &Authority, own: Option<&CertFiles>) -> Res
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_list_of_names_nobody_needs_a_certificate() {
-    let (root, authority) = (Root::new(), Authority::new("ca").unwrap());
+    let root = Root::new();
+    let authority = Authority::new("ca").unwrap();
     let own = authority.issue("node", "pump").unwrap();
     let pump = binlog_server::start(tls_config(&root, &authority, &own, &[])).await.unwrap();
     let port = pump.addr().port();
@@ -93,7 +94,8 @@ async fn tls_stream(port: u16, authority: &Authority) -> tokio_rustls::client::T
 
 #[tokio::test(flavor = "multi_thread")]
 async fn http_behind_tls_needs_no_alpn() {
-    let (root, authority) = (Root::new(), Authority::new("ca").unwrap());
+    let root = Root::new();
+    let authority = Authority::new("ca").unwrap();
     let own = authority.issue("node", "pump").unwrap();
     let pump = binlog_server::start(tls_config(&root, &authority, &own, &[])).await.unwrap();
     let port = pump.addr().port();
@@ -138,7 +140,8 @@ async fn only_listed_certificate_names_may_connect() {
 
 #[tokio::test]
 async fn a_list_without_an_authority_is_refused() {
-    let (root, authority) = (Root::new(), Authority::new("ca").unwrap());
+    let root = Root::new();
+    let authority = Authority::new("ca").unwrap();
     let own = authority.issue("node", "pump").unwrap();
     let mut config = tls_config(&root, &authority, &own, &["binlog"]);
     config.security.ssl_ca = String::new();
@@ -149,7 +152,8 @@ async fn a_list_without_an_authority_is_refused() {
 /// PD, etcd and TiKV ask for a client certificate, and so does the pump.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pump_lives_in_a_cluster_behind_tls() {
-    let (root, authority) = (Root::new(), Authority::new("ca").unwrap());
+    let root = Root::new();
+    let authority = Authority::new("ca").unwrap();
     let cluster = FakeCluster::start_tls(&authority).unwrap();
     let own = authority.issue("node", "binlog").unwrap();
     let mut settings = tls_config(&root, &authority, &own, &["binlog"]);

@@ -161,7 +161,8 @@ async fn a_pump_survives_an_outage_of_pd() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pump_follows_a_new_pd_leader() {
     let mut cluster = FakeCluster::start().unwrap();
-    let (first, second) = (cluster.url(), cluster.add_member().unwrap());
+    let first = cluster.url();
+    let second = cluster.add_member().unwrap();
     let third = cluster.add_member().unwrap();
     let mut pump = replay::start(&cluster, 0).await;
     for leader in [&second, &third] {
@@ -340,7 +341,8 @@ async fn a_prewrite_without_a_key_is_refused() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_late_prewrite_is_no_gap_if_another_pump_has_the_transaction() {
     let cluster = FakeCluster::start().unwrap();
-    let (mut first, mut second) = (replay::start(&cluster, 0).await, replay::start(&cluster, 1).await);
+    let mut first = replay::start(&cluster, 0).await;
+    let mut second = replay::start(&cluster, 1).await;
     let (p, key, start_ts) = unresolved_prewrite(&cluster, &mut second.client).await;
     let done = commit(&p, cluster.now().as_i64());
     cluster.set_txn(key, start_ts, Outcome::Committed(CommitTs::new(done.commit_ts as u64)));
@@ -351,7 +353,8 @@ async fn a_late_prewrite_is_no_gap_if_another_pump_has_the_transaction() {
     assert_eq!(pull_transactions(&mut second.client, done.commit_ts).await, [(p.start_ts, done.commit_ts)]);
 
     // If no pump has the transaction, it is a gap.
-    let (start_ts, commit_ts) = (cluster.now(), cluster.now());
+    let start_ts = cluster.now();
+    let commit_ts = cluster.now();
     let lost = prewrite(start_ts.as_i64(), 1, 10);
     let key = lost.prewrite_key.clone().unwrap();
     cluster.set_txn(key, StartTs::from(start_ts), Outcome::Committed(CommitTs::from(commit_ts)));

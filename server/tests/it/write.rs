@@ -133,8 +133,8 @@ async fn a_full_disk_refuses_prewrites_and_takes_outcomes() {
     for refused in [pump.client.send(&late).await, pump.client.write(Bytes::new()).await] {
         let status = refused.unwrap_err();
         assert_eq!(status.code(), Code::Unknown);
-        let (start, end) =
-            ("no available space, available: ", format!("StopWriteAtAvailableSpace: {}", u64::MAX));
+        let start = "no available space, available: ";
+        let end = format!("StopWriteAtAvailableSpace: {}", u64::MAX);
         assert!(status.message().starts_with(start) && status.message().ends_with(&end), "{status}");
     }
     let ready = crate::http::request(&pump.addr, "GET", "/ready").await;

@@ -65,7 +65,8 @@ impl DirectoryPart {
 
     fn clear(&mut self) {
         self.bytes.clear();
-        (self.count, self.last_start_ts) = (0, 0);
+        self.count = 0;
+        self.last_start_ts = 0;
     }
 }
 
@@ -179,7 +180,8 @@ pub(crate) fn decode_directory(value: &[u8]) -> Result<BundleContents<'_>, Forma
         }
         return Ok(contents);
     }
-    let (prewrite_count, commit_count) = (directory.varint()?, directory.varint()?);
+    let prewrite_count = directory.varint()?;
+    let commit_count = directory.varint()?;
     let mut last_start_ts = 0;
     for _ in 0..prewrite_count {
         contents.prewrites.push(read_start_ts(&mut directory, &mut last_start_ts)?);

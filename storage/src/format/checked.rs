@@ -26,7 +26,8 @@ pub(crate) fn encode(body: &[u8]) -> Vec<u8> {
 /// Verifies the checksum, and returns the body.
 pub(crate) fn decode(value: &[u8]) -> Result<&[u8], FormatError> {
     let mut r = Reader(value);
-    let (format, codec) = (r.u8()?, r.u8()?);
+    let format = r.u8()?;
+    let codec = r.u8()?;
     let extension = usize::from(r.u16()?);
     let stored_checksum = r.u32()?;
     if format > FORMAT || codec > 0 {

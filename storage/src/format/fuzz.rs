@@ -47,7 +47,9 @@ fn no_stored_bytes_make_a_decoder_panic() {
         sequence: 0,
         payload_checksum: record::payload_checksum(&rows),
     };
-    let (mut prewrite, mut lost, mut compressor) = (Vec::new(), Vec::new(), packed::Compressor::default());
+    let mut prewrite = Vec::new();
+    let mut lost = Vec::new();
+    let mut compressor = packed::Compressor::default();
     record::encode(&header, b"key", &rows, &mut prewrite);
     let range = Range { after: CommitTs::new(5), through: CommitTs::new(9) };
     marker::encode_lost(range, &mut lost);

@@ -243,7 +243,8 @@ mod tests {
 
     #[test]
     fn tombstones_follow_their_bundle() {
-        let (bundle, start_ts) = (BundleId(7), StartTs::new(3));
+        let bundle = BundleId(7);
+        let start_ts = StartTs::new(3);
         assert_eq!(BundleKey::decode(&bundle_key(bundle)), Ok(BundleKey::Bundle(bundle)));
         assert_eq!(
             BundleKey::decode(&tombstone_key(bundle, start_ts)),

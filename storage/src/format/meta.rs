@@ -75,7 +75,8 @@ impl Stamp {
         if format > FORMAT {
             return Err(FormatError::Newer { found: format, supported: FORMAT });
         }
-        let (ignorable_features, required_features) = (r.u64()?, r.u64()?);
+        let ignorable_features = r.u64()?;
+        let required_features = r.u64()?;
         if required_features & !KNOWN_FEATURES != 0 {
             return Err(FormatError::Newer { found: format + 1, supported: FORMAT });
         }

@@ -143,7 +143,9 @@ impl Pairing {
                 problem: "a fake binlog arrived with its start_ts".to_owned(),
             });
         }
-        let (extra, marker_location, kind) = (Some(Bytes::new()), MarkerLocation::OwnKey, RecordKind::Fake);
+        let extra = Some(Bytes::new());
+        let marker_location = MarkerLocation::OwnKey;
+        let kind = RecordKind::Fake;
         self.insert_commit(FinishedRecord { commit_ts: ts, start_ts, extra, marker_location, kind });
         Ok(CommitAction::Store { replaces_lost: false })
     }

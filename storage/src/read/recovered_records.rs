@@ -65,7 +65,8 @@ impl RecoveredRecords {
 
     /// The fragments of a record, as a scan returns them.
     pub(crate) fn fragments(&self, db: &Db, finished: &FinishedRecord) -> Result<Vec<Fragment>, Error> {
-        let (commit_ts, start_ts) = (finished.commit_ts, finished.start_ts);
+        let commit_ts = finished.commit_ts;
+        let start_ts = finished.start_ts;
         let RecordKind::Transaction(info) = &finished.kind else {
             return Ok(vec![record::fake_header().fragment(commit_ts, start_ts, Bytes::new(), Bytes::new())]);
         };

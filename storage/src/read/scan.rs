@@ -142,7 +142,8 @@ impl Scan {
         }
         // Search for the last fragment: double its number, then bisect. A backward seek would be shorter, but it
         // reads blocks of other records, so damage there would hide this record.
-        let (mut present, mut absent) = (0, u32::MAX);
+        let mut present = 0;
+        let mut absent = u32::MAX;
         while absent - present > 1 {
             let fragment = present + present.clamp(1, (absent - present) / 2);
             let key = LogKey { commit_ts, start_ts, fragment };

@@ -247,7 +247,8 @@ fn find_readable<'db>(
         db.cursor(Cf::Log, &LogKey::first_above(CommitTs::new(after)), Some(&upper), ReadPattern::OneMegabyte)
     };
     let is_readable_after = |after: u64| cursor_after(after).entry().is_ok();
-    let (mut low, mut step) = (readable_through.raw(), 1_u64);
+    let mut low = readable_through.raw();
+    let mut step = 1_u64;
     let mut high = loop {
         let probe = readable_through.raw().saturating_add(step).min(through.raw());
         if probe == through.raw() || is_readable_after(probe) {

@@ -77,7 +77,8 @@ impl Flaw {
         let Flaw { path, offset, .. } = self;
         let copy = path.with_file_name(format!("cut-off-{}", path.file_name().unwrap_or_default().display()));
         let save = || {
-            let (mut from, mut to) = (File::open(path)?, File::create(&copy)?);
+            let mut from = File::open(path)?;
+            let mut to = File::create(&copy)?;
             from.seek(SeekFrom::Start(*offset))?;
             io::copy(&mut from, &mut to).and_then(|_| to.sync_all())
         };
@@ -114,7 +115,8 @@ pub(super) fn mend_in_copy(dir: &Path, flaws: &[Flaw]) -> Result<TempDir, Error>
     };
     for entry in fs::read_dir(dir).map_err(file_error(dir))? {
         let entry = entry.map_err(file_error(dir))?;
-        let (from, to) = (entry.path(), copy.path().join(entry.file_name()));
+        let from = entry.path();
+        let to = copy.path().join(entry.file_name());
         let mut own_flaws = flaws.iter().filter(|flaw| flaw.path == from).peekable();
         if own_flaws.peek().is_some_and(|flaw| flaw.makes_file_unsafe()) {
             File::create(&to).map_err(file_error(&to))?;

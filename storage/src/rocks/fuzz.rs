@@ -17,8 +17,11 @@ fn files() -> &'static [(PathBuf, Vec<u8>)] {
         let options = Options::new(ClusterId(1), NodeId::new("pump").unwrap(), SystemClock::handle());
         let store = Store::open(dir.path(), Options { oracle_ts: CommitTs::MAX, ..options }).unwrap();
         for start in (10..30).step_by(2) {
-            let (start_ts, commit_ts) = (StartTs::new(start), CommitTs::new(start + 1));
-            let (key, payload, extra) = ("key".into(), "rows ".repeat(20).into(), "".into());
+            let start_ts = StartTs::new(start);
+            let commit_ts = CommitTs::new(start + 1);
+            let key = "key".into();
+            let payload = "rows ".repeat(20).into();
+            let extra = "".into();
             let prewrite = Prewrite { start_ts, schema_version: SchemaVersion(1), ddl: false, key, payload };
             store.write(Write::Prewrite(prewrite)).unwrap();
             store.write(Write::Commit(Commit { start_ts, commit_ts, extra })).unwrap();
@@ -70,7 +73,8 @@ fn export() -> &'static Export {
     EXPORT.get_or_init(|| {
         let dir = tempfile::tempdir().unwrap();
         files().iter().for_each(|(name, bytes)| fs::write(dir.path().join(name), bytes).unwrap());
-        let (store, path) = (Store::open_read_only(dir.path()).unwrap(), dir.path().join("segment"));
+        let store = Store::open_read_only(dir.path()).unwrap();
+        let path = dir.path().join("segment");
         let all = Range { after: CommitTs::ZERO, through: store.watermark() };
         let range = store.export(all, usize::MAX, &path).unwrap().unwrap();
         Export { origin: store.origin(), range, bytes: fs::read(path).unwrap() }

@@ -164,7 +164,8 @@ fn find_in_blocks<T>(
     mut find: impl FnMut(u64, &mut [u8]) -> Option<T>,
 ) -> Result<Option<T>, Error> {
     let mut search = || {
-        let (file, mut block) = (File::open(path)?, Vec::with_capacity(BLOCK_BYTES));
+        let file = File::open(path)?;
+        let mut block = Vec::with_capacity(BLOCK_BYTES);
         let len = file.metadata()?.len().min(len);
         for start in (0..len).step_by(BLOCK_BYTES) {
             block.clear();

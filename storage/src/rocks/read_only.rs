@@ -88,7 +88,8 @@ impl Db {
     }
 
     fn count_entries(&self, cf: Cf) -> Result<usize, Error> {
-        let (mut cursor, mut count) = (self.cursor(cf, &[], None, ReadPattern::FewEntries), 0);
+        let mut cursor = self.cursor(cf, &[], None, ReadPattern::FewEntries);
+        let mut count = 0;
         while cursor.entry()?.is_some() {
             count += 1;
             cursor.advance();

@@ -18,7 +18,8 @@ pub(crate) fn write_sorted_file<T>(
     settings: &DbSettings,
     fill: impl FnOnce(Put<'_>) -> Result<T, Error>,
 ) -> Result<T, Error> {
-    let (options, error) = (settings.family_options(Cf::Log), db_error("export records", path));
+    let options = settings.family_options(Cf::Log);
+    let error = db_error("export records", path);
     let mut writer = SstFileWriter::create(&options);
     writer.open(path).map_err(&error)?;
     let result = fill(&mut |key, value| writer.put(key, value).map_err(&error))?;

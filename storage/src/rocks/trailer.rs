@@ -70,7 +70,9 @@ impl Trailer {
     fn find_properties(&self) -> Option<(usize, usize, u32)> {
         let footer_at = self.bytes.len().checked_sub(FOOTER_BYTES)?;
         let mut footer = *self.bytes.last_chunk::<FOOTER_BYTES>()?;
-        let (stored, salt, size) = (u32_at(&footer, 5)?, u32_at(&footer, 9)?, u32_at(&footer, 13)? as usize);
+        let stored = u32_at(&footer, 5)?;
+        let salt = u32_at(&footer, 9)?;
+        let size = u32_at(&footer, 13)? as usize;
         footer[5..9].fill(0);
         (self.checksum(&footer, footer_at, salt)? == stored).then_some(())?;
 

@@ -50,7 +50,8 @@ impl Store {
     /// # Errors
     /// [`Error::Poisoned`], [`Error::ReadOnly`], [`Error::Closed`].
     pub fn set_captured_tables(&self, description: &[u8]) -> Result<(), Error> {
-        let (shared, db) = (self.shared(), self.shared().writable_db()?);
+        let shared = self.shared();
+        let db = self.shared().writable_db()?;
         let mut batch = db.batch(1 << 10);
         shared.identity.put_captured_tables(description, &mut batch);
         db.write(batch, crate::rocks::Durability::Synced).map_err(|error| shared.health.poison(&error))

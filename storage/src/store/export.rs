@@ -81,7 +81,8 @@ impl Store {
     pub fn export(&self, range: Range, max_bytes: usize, path: &Path) -> Result<Option<Range>, Error> {
         // The label comes first in the file, so find the end before writing.
         let Some(range) = self.first_part(range, max_bytes)? else { return Ok(None) };
-        let (mut scan, mut value) = (self.scan(range)?, Vec::new());
+        let mut scan = self.scan(range)?;
+        let mut value = Vec::new();
         rocks::write_sorted_file(path, &settings(), |put| {
             put(&label::KEY, &label::encode(self.uuid(), range))?;
             loop {
@@ -96,7 +97,8 @@ impl Store {
                         &fragment.payload,
                         &mut value,
                     );
-                    let (commit_ts, start_ts) = (fragment.commit_ts, fragment.start_ts);
+                    let commit_ts = fragment.commit_ts;
+                    let start_ts = fragment.start_ts;
                     put(&LogKey { commit_ts, start_ts, fragment: fragment.sequence }.encode(), &value)?;
                 }
             }
@@ -105,7 +107,8 @@ impl Store {
 
     /// The first part of `range` with about `max_bytes`. `None`: the range has no records.
     fn first_part(&self, range: Range, max_bytes: usize) -> Result<Option<Range>, Error> {
-        let (mut scan, mut bytes) = (self.scan(range)?, 0);
+        let mut scan = self.scan(range)?;
+        let mut bytes = 0;
         loop {
             let fragments = scan.next_batch(BATCH_BYTES.min(max_bytes))?;
             let Some(last) = fragments.last() else {

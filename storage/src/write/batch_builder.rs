@@ -85,7 +85,9 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
         let pairing = shared.pairing.lock();
         let ahead_before = pairing.commits_ahead();
         buffers.bundle_builder.clear();
-        let (prewrite_bytes, duplicates, must_sync) = (0, 0, false);
+        let prewrite_bytes = 0;
+        let duplicates = 0;
+        let must_sync = false;
         BatchBuilder {
             shared,
             db,
@@ -248,7 +250,8 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
 
     /// Fails if the store tracks too many transactions: those above the watermark, plus gaps.
     fn check_transaction_limit(&self) -> Result<(), Error> {
-        let (transactions, gaps) = (self.pairing.count_above_watermark(), self.pairing.gap_count());
+        let transactions = self.pairing.count_above_watermark();
+        let gaps = self.pairing.gap_count();
         let limit = self.shared.tuning.max_tracked_transactions;
         if transactions + gaps < limit {
             return Ok(());

@@ -129,7 +129,8 @@ impl Committer {
     ///
     /// If a batch fails, the callers of the remaining batches still get their results.
     pub(crate) fn commit_small_writes(&mut self, current: Option<StartTs>) -> Result<(), Error> {
-        let (mut entries, mut bytes) = (Vec::new(), 0);
+        let mut entries = Vec::new();
+        let mut bytes = 0;
         let mut result = Ok(());
         for command in self.shared.queue.take_now() {
             let WriterCommand::Writes(group) = command else {
@@ -188,7 +189,8 @@ impl Committer {
             self.shared.failpoints().hit(FailPoint::BeforeBatch)?;
             self.shared.counters.batches.add(1);
             self.shared.counters.batch_bytes.add(batch.bytes());
-            let (bytes, start) = (batch.bytes(), self.shared.clock.monotonic());
+            let bytes = batch.bytes();
+            let start = self.shared.clock.monotonic();
             db.write(batch, if self.shared.sync { Durability::Synced } else { Durability::Logged })?;
             let duration = self.shared.clock.monotonic().saturating_sub(start);
             self.last_sync_duration = duration;

@@ -49,7 +49,8 @@ pub(crate) struct Writer {
 impl Writer {
     pub(crate) fn new(shared: Arc<Shared>, db: Arc<Db>, log_writer: LogWriter, flusher: Flusher) -> Self {
         let committer = Committer::new(Arc::clone(&shared), Arc::clone(&db));
-        let (last_flush, group_wait) = (shared.clock.monotonic(), GroupCommitWait::default());
+        let last_flush = shared.clock.monotonic();
+        let group_wait = GroupCommitWait::default();
         Writer { shared, db, committer, log_writer, flusher, last_flush, group_wait }
     }
 
@@ -247,7 +248,8 @@ impl Writer {
             || many_watermarks
             || 2 * self.committer.prewrite_bytes >= tuning.prewrite_flush_bytes;
         if flush_others {
-            (self.committer.prewrite_bytes, self.committer.watermark_bytes) = (0, 0);
+            self.committer.prewrite_bytes = 0;
+            self.committer.watermark_bytes = 0;
         }
         self.shared.pairing.lock().forget_flushed();
         // Store the watermark before the flusher deletes prewrites. Otherwise a commit that a client repeats

@@ -138,11 +138,13 @@ fn a_crash_at_any_step_loses_nothing_that_is_not_captured_again() {
             let end = if often { 40 } else { 4 };
             // At least one crash must come after a complete flush.
             let first = if round == 3 && highest_start <= START { end * 3 / 4 } else { 0 };
-            let (pass, passes) = (random.random_range(first..end), AtomicU64::new(0));
+            let pass = random.random_range(first..end);
+            let passes = AtomicU64::new(0);
             let mut hooked = unsynced();
             hooked.tuning.failpoints = FailPoints::new({
-                let (dir, image, reader) =
-                    (dir.path().to_owned(), Arc::clone(&image), Arc::clone(&shared_reader));
+                let dir = dir.path().to_owned();
+                let image = Arc::clone(&image);
+                let reader = Arc::clone(&shared_reader);
                 move |at| {
                     if at == point && passes.fetch_add(1, Ordering::SeqCst) == pass {
                         *image.lock().unwrap() = Some((crash_image(&dir), reader.lock().unwrap().clone()));
@@ -168,7 +170,8 @@ fn a_crash_at_any_step_loses_nothing_that_is_not_captured_again() {
             assert_eq!(store.verify().unwrap().corrupt_ranges, [], "{name}");
             highest_start = highest_start.max(store.watermark().raw());
             store.close().unwrap();
-            (dir, reader) = (image, seen);
+            dir = image;
+            reader = seen;
         }
         let store = open(dir.path());
         capture(&store, &history, 1, || reader.read(&store)).unwrap();

@@ -26,12 +26,14 @@ static ABANDONED: Mutex<BTreeSet<u64>> = Mutex::new(BTreeSet::new());
 fn child() {
     let Ok(dir) = std::env::var(DIR) else { return };
     let number = |name: &str| std::env::var(name).unwrap().parse::<u64>().unwrap();
-    let (base, seed) = (number(BASE), number(SEED));
+    let base = number(BASE);
+    let seed = number(SEED);
     let store = Store::open(dir.as_ref(), unsynced()).unwrap();
     let tso = Arc::new(AtomicU64::new(base));
     std::thread::scope(|threads| {
         for thread in 0..4 {
-            let (store, tso) = (&store, Arc::clone(&tso));
+            let store = &store;
+            let tso = Arc::clone(&tso);
             threads.spawn(move || write_for_ever(store, &tso, base, seed * 4 + thread));
         }
     });
@@ -146,7 +148,8 @@ fn verify(
     taken: &BTreeMap<u64, u64>,
 ) {
     let dead = Store::open_read_only(dir).unwrap();
-    let (dead_rows, dead_w) = (rows(&dead), dead.watermark());
+    let dead_rows = rows(&dead);
+    let dead_w = dead.watermark();
     drop(dead);
     let store = Store::open(dir, unsynced()).unwrap();
     assert_eq!(store.watermark(), dead_w, "round {round}");

@@ -94,8 +94,10 @@ fn a_crash_at_any_step_loses_nothing() {
         let passes = Arc::new(Mutex::new(0));
         let mut hooked = unsynced();
         hooked.tuning.failpoints = FailPoints::new({
-            let (dir, acknowledged) = (dir.path().to_owned(), Arc::clone(&acknowledged));
-            let (images, passes) = (Arc::clone(&images), Arc::clone(&passes));
+            let dir = dir.path().to_owned();
+            let acknowledged = Arc::clone(&acknowledged);
+            let images = Arc::clone(&images);
+            let passes = Arc::clone(&passes);
             move |at| {
                 if at == point {
                     let mut passes = passes.lock().unwrap();
@@ -172,7 +174,9 @@ fn a_crash_between_the_fragments_of_a_large_prewrite_leaves_nothing_of_it() {
     let images: Arc<Mutex<Vec<TempDir>>> = Arc::default();
     let mut hooked = unsynced();
     hooked.tuning.failpoints = FailPoints::new({
-        let (dir, images, passes) = (dir.path().to_owned(), Arc::clone(&images), AtomicUsize::new(0));
+        let dir = dir.path().to_owned();
+        let images = Arc::clone(&images);
+        let passes = AtomicUsize::new(0);
         move |at| {
             if at == FailPoint::AfterFragment && [0, 7, 18].contains(&passes.fetch_add(1, Ordering::SeqCst)) {
                 images.lock().unwrap().push(crash_image(&dir));
@@ -218,7 +222,9 @@ fn small_writes_are_committed_between_the_fragments_of_a_large_prewrite() {
     let handle: Arc<Mutex<Option<Store>>> = Arc::default();
     let mut hooked = unsynced();
     hooked.tuning.failpoints = FailPoints::new({
-        let (sink, handle, passes) = (Arc::clone(&sink), Arc::clone(&handle), AtomicUsize::new(0));
+        let sink = Arc::clone(&sink);
+        let handle = Arc::clone(&handle);
+        let passes = AtomicUsize::new(0);
         move |at| {
             if at == FailPoint::AfterFragment {
                 let writes = match passes.fetch_add(1, Ordering::SeqCst) {
@@ -281,7 +287,8 @@ fn a_commit_repeated_after_a_crash_between_flushes_is_no_gap() {
     let image: Arc<Mutex<Option<TempDir>>> = Arc::default();
     let mut hooked = unsynced();
     hooked.tuning.failpoints = FailPoints::new({
-        let (dir, image) = (dir.path().to_owned(), Arc::clone(&image));
+        let dir = dir.path().to_owned();
+        let image = Arc::clone(&image);
         move |at| {
             if at == FailPoint::BeforeOtherFlushes {
                 image.lock().unwrap().get_or_insert_with(|| crash_image(&dir));
@@ -349,8 +356,9 @@ fn a_failure_between_the_fragments_of_a_large_prewrite_fails_all_waiting_writes(
     let handle: Arc<Mutex<Option<Store>>> = Arc::default();
     let mut hooked = unsynced();
     hooked.tuning.failpoints = FailPoints::new({
-        let (handle, pieces, broken) =
-            (Arc::clone(&handle), AtomicUsize::new(0), Arc::new(AtomicUsize::new(0)));
+        let handle = Arc::clone(&handle);
+        let pieces = AtomicUsize::new(0);
+        let broken = Arc::new(AtomicUsize::new(0));
         move |at| {
             if at == FailPoint::AfterFragment && pieces.fetch_add(1, Ordering::SeqCst) == 3 {
                 // These writes are more than one batch. Some of them must be deferred.
@@ -387,8 +395,11 @@ fn after_a_panic_every_waiting_write_gets_a_result() {
     let handle: Arc<Mutex<Option<Store>>> = Arc::default();
     let mut hooked = unsynced();
     hooked.tuning.failpoints = FailPoints::new({
-        let (handle, passes) = (Arc::clone(&handle), AtomicUsize::new(0));
-        let (bomb, before, behind) = (Arc::new(Bomb), before.sink(), behind.sink());
+        let handle = Arc::clone(&handle);
+        let passes = AtomicUsize::new(0);
+        let bomb = Arc::new(Bomb);
+        let before = before.sink();
+        let behind = behind.sink();
         move |at| {
             if at == FailPoint::BeforeBatch && passes.fetch_add(1, Ordering::SeqCst) == 0 {
                 let bomb = Arc::clone(&bomb) as Arc<dyn WriteCallback>;

@@ -78,7 +78,8 @@ fn a_gap_survives_a_crash_at_any_step_of_a_flush() {
     let images: Arc<Mutex<Vec<(FailPoint, TempDir)>>> = Arc::default();
     let mut hooked = options();
     hooked.tuning.failpoints = FailPoints::new({
-        let (dir, images) = (dir.path().to_owned(), Arc::clone(&images));
+        let dir = dir.path().to_owned();
+        let images = Arc::clone(&images);
         move |at| {
             if !matches!(at, FailPoint::BeforeBatch | FailPoint::AfterBatch | FailPoint::BeforeLogWrite) {
                 images.lock().unwrap().push((at, crash_image(&dir)));

@@ -64,7 +64,8 @@ fn gc_drops_whole_files_before_they_are_rewritten() {
     // One timestamp a microsecond.
     let now = || 10 + started.elapsed().as_micros() as u64;
     let mut next = GC_INTERVAL;
-    let (mut written, mut starts) = (0, Vec::new());
+    let mut written = 0;
+    let mut starts = Vec::new();
     while started.elapsed() < 3 * RETENTION {
         let mut payload = vec![0; 4 << 10];
         random.fill_bytes(&mut payload);

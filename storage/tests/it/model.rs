@@ -102,7 +102,8 @@ impl World {
 
     /// The expected gaps, by commit_ts.
     fn missing_in(&self, store: &Store, late: &BTreeSet<(u64, u64)>) -> BTreeMap<u64, GapReason> {
-        let (safe_point, watermark) = (store.safe_point().raw(), store.watermark().raw());
+        let safe_point = store.safe_point().raw();
+        let watermark = store.watermark().raw();
         let missing = self.missing.range(safe_point + 1..).filter(|(at, _)| **at <= watermark);
         let missing = missing.map(|(at, _)| (*at, GapReason::MissingPrewrite));
         missing.chain(late.iter().map(|(at, _)| (*at, GapReason::LateCommit))).collect()

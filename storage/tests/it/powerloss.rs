@@ -32,7 +32,8 @@ pub(crate) fn store_dir(disk: &Disk) -> PathBuf {
 pub(crate) fn open_to_die() -> Option<(Store, u64)> {
     let (Ok(dir), Ok(point)) = (std::env::var(DIR), std::env::var(POINT)) else { return None };
     let number = |name: &str| std::env::var(name).unwrap().parse::<u64>().unwrap();
-    let (pass, passes) = (number(PASS), AtomicU64::new(0));
+    let pass = number(PASS);
+    let passes = AtomicU64::new(0);
     let mut settings = if number(SYNC) == 1 { options() } else { unsynced() };
     settings.tuning.failpoints = FailPoints::new(move |at| {
         if format!("{at:?}") == point && passes.fetch_add(1, Ordering::SeqCst) + 1 == pass {
@@ -131,7 +132,8 @@ fn a_power_failure_at_any_step_loses_nothing_acknowledged() {
     for point in POINTS {
         let name = format!("{point:?}");
         let often = matches!(name.as_str(), "BeforeBatch" | "AfterBatch" | "BeforeLogWrite" | "AfterSettle");
-        let (disk, mut acknowledged) = (Disk::default(), BTreeSet::new());
+        let disk = Disk::default();
+        let mut acknowledged = BTreeSet::new();
         // Twice: the second process starts from what the first one left.
         for round in 0..2_u64 {
             let pass = random.random_range(1..=if often { 300 } else { 4 });
@@ -146,7 +148,8 @@ fn a_power_failure_at_any_step_loses_nothing_acknowledged() {
 fn a_power_failure_during_any_sync_loses_nothing_acknowledged() {
     let mut random = StdRng::seed_from_u64(seed());
     for _ in 0..rounds(6) {
-        let (disk, mut acknowledged) = (Disk::default(), BTreeSet::new());
+        let disk = Disk::default();
+        let mut acknowledged = BTreeSet::new();
         for round in 0..3_u64 {
             let last = if random.random_bool(0.3) { 30 } else { 500 };
             let sync = random.random_range(1..=last);

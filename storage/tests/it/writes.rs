@@ -196,7 +196,8 @@ fn a_scan_knows_the_length_of_a_record_with_any_number_of_fragments() {
     let dir = quick_dir();
     let store = open(dir.path());
     for halves in 1..=70 {
-        let (start, length) = (10 * halves as u64, halves * options().tuning.fragment_bytes / 2);
+        let start = 10 * halves as u64;
+        let length = halves * options().tuning.fragment_bytes / 2;
         store.write(prewrite_of(start, vec![7; length].into())).unwrap();
         store.write(commit(start, start + 1)).unwrap();
         barrier(&store);

@@ -35,7 +35,8 @@ pub struct Manual {
 impl Manual {
     /// Reads all pages.
     pub fn read() -> Result<Self> {
-        let (root, mut commands) = (Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."), Vec::new());
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+        let mut commands = Vec::new();
         let pages = root.join("docs").read_dir()?.flatten().map(|entry| entry.path());
         for page in pages.filter(|path| path.is_file()).chain([root.join("README.md")]) {
             let name = page.file_stem().unwrap_or_default().display().to_string();
@@ -77,7 +78,8 @@ impl Manual {
         let text = self.replacements.iter().fold(text, |text, (old, new)| text.replace(old, new));
         ensure!(!text.contains("10.0.0."), "this command would reach another machine: {text}");
         let path = format!("{}:{}", self.programs.path().display(), std::env::var("PATH")?);
-        let (addr, script) = (format!("127.0.0.1:{}", free_port()), format!("cd \"$0\" && exec {text}"));
+        let addr = format!("127.0.0.1:{}", free_port());
+        let script = format!("cd \"$0\" && exec {text}");
         let environment =
             [("PATH", &*path), ("PUMP_ADDR", &addr), ("BINLOG_SERVER_ADDR", &addr), ("TZ", "UTC")];
         let args = ["-o", "pipefail", "-c", &script, &self.path("").display().to_string()];
@@ -89,7 +91,8 @@ impl Manual {
     /// Like [`Manual::start`], for a command that must end with success. Returns its output.
     pub fn run(&mut self, page: &str, part: &str, expected: &str) -> Result<String> {
         let mut process = self.start(page, part, "")?;
-        let (status, output) = (process.wait(PATIENCE)?, process.output());
+        let status = process.wait(PATIENCE)?;
+        let output = process.output();
         ensure!(
             status.success() && output.contains(expected),
             "{page}, {part}: {status}, expected {expected:?}:\n{output}"

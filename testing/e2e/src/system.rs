@@ -242,7 +242,8 @@ impl System {
         ];
         let mut process = Process::start_with_env(program("drainer"), args, &[("TZ", "UTC")])?;
         process.wait_for_port(port, START_TIMEOUT)?;
-        (self.drainer, self.drainer_port) = (Some(process), port);
+        self.drainer = Some(process);
+        self.drainer_port = port;
         Ok(())
     }
 

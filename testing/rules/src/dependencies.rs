@@ -95,7 +95,8 @@ fn layers() -> Vec<String> {
 
 #[test]
 fn crates_use_only_crates_below_them() {
-    let (linked, layers) = (Metadata::load().linked, layers());
+    let linked = Metadata::load().linked;
+    let layers = layers();
     let place = |name: &str| layers.iter().position(|layer| layer == name);
     for (name, dependencies) in linked.iter().filter(|(name, _)| name.starts_with("binlog-")) {
         let Some(own) = place(name) else {

@@ -12,7 +12,8 @@ fn each_guarantee_names_a_test() {
     assert!(!rows.is_empty());
     // A row in bold is a heading.
     for row in rows.iter().filter(|row| !row.starts_with("| **")) {
-        let (mut source, mut tests) = (String::new(), 0);
+        let mut source = String::new();
+        let mut tests = 0;
         for name in row.rsplit('|').nth(1).unwrap().split('`').skip(1).step_by(2) {
             if name.ends_with(".rs") {
                 source = read_to_string(sources::root().join(name)).expect(name);

@@ -80,7 +80,8 @@ fn expand(tree: &str, before: &[String], add: &mut impl FnMut(Path, String)) {
         let mut prefix = before.to_vec();
         prefix.extend(head.split("::").map(str::trim).filter(|part| !part.is_empty()).map(str::to_owned));
         let list = list.strip_suffix('}').unwrap_or(list);
-        let (mut depth, mut start) = (0, 0);
+        let mut depth = 0;
+        let mut start = 0;
         for (at, character) in list.char_indices().chain([(list.len(), ',')]) {
             match character {
                 '{' => depth += 1,

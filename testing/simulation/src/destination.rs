@@ -94,7 +94,8 @@ impl Destination {
                 assert!(is_right, "at the checkpoint {at}, row {key} is {found:?}, not {expected:?}");
             }
         }
-        let (found, expected) = (self.copies, truth.copies_at(at));
+        let found = self.copies;
+        let expected = truth.copies_at(at);
         let is_right =
             if is_keyless_final { found == expected } else { found.iter().all(|count| *count >= 0) };
         assert!(

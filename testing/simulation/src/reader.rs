@@ -61,10 +61,12 @@ impl Reader {
         through: Option<CommitTs>,
         scheduler: &mut Scheduler,
     ) -> Self {
-        let (mut merge, is_replica) = (Merge::new(after, through), source.has_replicas());
+        let mut merge = Merge::new(after, through);
+        let is_replica = source.has_replicas();
         // Room for one record, for a few, or for all.
         let mut size = || *[1, 600, 1 << 20].choose(&mut scheduler.rng).unwrap();
-        let (budget_bytes, max_batch_bytes) = (size(), size());
+        let budget_bytes = size();
+        let max_batch_bytes = size();
         let new_task = |pump| {
             let id = NodeId::new(&format!("pump-{pump}")).unwrap();
             let after = if is_replica { merge.add_replica(&id) } else { merge.add_member(&id) };
@@ -74,7 +76,8 @@ impl Reader {
             PullTask { id, inbox, budget, accepted_gaps: Vec::new(), connection: None, pause: MIN_PAUSE }
         };
         let tasks = (0..source.pump_count()).map(new_task).collect();
-        let (gaps, returned) = (Vec::new(), BTreeSet::new());
+        let gaps = Vec::new();
+        let returned = BTreeSet::new();
         Reader { merge, tasks, through, max_batch_bytes, gaps, returned, checked_through: after }
     }
 

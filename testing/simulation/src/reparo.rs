@@ -28,7 +28,8 @@ impl Reparo {
             let bounds = truth.records.keys().flat_map(|id| [id.commit_ts, id.commit_ts.ts().prev().into()]);
             bounds.choose(&mut scheduler.rng).unwrap_or(CommitTs::ZERO)
         };
-        let (first, second) = (bound(), bound());
+        let first = bound();
+        let second = bound();
         let range = Range { after: first.min(second), through: first.max(second) };
         scheduler.note(|| format!("reparo reads {range}"));
         (0..source.pump_count()).for_each(|pump| scheduler.soon(Event::ReparoPulls(pump)));
@@ -57,7 +58,8 @@ impl Reparo {
 
     /// Compares the net changes with the truth, at the end of a schedule.
     pub(crate) fn check(&self, truth: &Truth) {
-        let (range, gaps) = (self.range, &self.reader.gaps);
+        let range = self.range;
+        let gaps = &self.reader.gaps;
         let mut keyed: BTreeMap<Key, [Option<Vec<u8>>; 2]> = BTreeMap::new();
         let mut copies = truth.copies_at(range.after);
         for net in net_changes(&self.transactions).unwrap() {

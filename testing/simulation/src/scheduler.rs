@@ -95,7 +95,8 @@ impl Scheduler {
     /// No new fault begins. Processes that are down still start at their time.
     pub(crate) fn end_faults(&mut self) {
         self.note(|| "the faults end".to_owned());
-        (self.faults, self.faults_ended_at) = (Faults::default(), Some(self.now));
+        self.faults = Faults::default();
+        self.faults_ended_at = Some(self.now);
     }
 
     pub(crate) fn reach(&mut self, situation: &'static str) {

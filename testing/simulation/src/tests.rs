@@ -64,7 +64,8 @@ fn check_schedules(kind: Kind, usual_count: u64, expected: &[&str]) {
         let missed: Vec<_> = expected.iter().filter(|situation| !reached.contains(**situation)).collect();
         return assert!(missed.is_empty(), "no schedule has reached {missed:?}");
     };
-    let (first, began) = (u64::from(rand::random::<u32>()), Instant::now());
+    let first = u64::from(rand::random::<u32>());
+    let began = Instant::now();
     println!("{kind:?}: {count} schedules, from the seed {first}");
     check(kind, first..first + count);
     println!("{kind:?}: {:.0} schedules a minute", count as f64 * 60.0 / began.elapsed().as_secs_f64());
@@ -119,7 +120,8 @@ fn a_seed_always_gives_the_same_trace() {
         let trace = |seed| run(kind, seed, true).0.trace.unwrap();
         let mut previous = Vec::new();
         for seed in 0..count {
-            let (first, second) = (trace(seed), trace(seed));
+            let first = trace(seed);
+            let second = trace(seed);
             let difference = first.iter().zip(&second).find(|(first, second)| first != second);
             assert_eq!((difference, first.len()), (None, second.len()), "{kind:?}, seed {seed}");
             assert!(first != previous, "the seed has no effect");

@@ -34,7 +34,8 @@ pub(crate) fn run(kind: Kind, scheduler: &mut Scheduler) {
     let drainer_count = scheduler.rng.random_range(1..=2);
     let mut drainers: Vec<Drainer> =
         (0..drainer_count).map(|number| Drainer::new(number, scheduler)).collect();
-    let (mut truth, mut reparo) = (Truth::default(), None::<Reparo>);
+    let mut truth = Truth::default();
+    let mut reparo = None::<Reparo>;
     let reparo_start = scheduler.up_to(Duration::from_secs(10));
     scheduler.after(reparo_start, Event::StartReparo);
     let time_limit = source.longest_wait() + CATCH_UP;

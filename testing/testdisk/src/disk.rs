@@ -161,7 +161,8 @@ mod tests {
 
     #[test]
     fn a_later_sector_may_survive_an_earlier_one() {
-        let (mut random, mut seen) = (rand::rngs::StdRng::seed_from_u64(1), BTreeSet::new());
+        let mut random = rand::rngs::StdRng::seed_from_u64(1);
+        let mut seen = BTreeSet::new();
         for _ in 0..200 {
             let disk = Disk::default();
             let path = disk.path().join("a");

@@ -70,7 +70,8 @@ impl Client {
             ..Binlog::default()
         };
         self.send(&binlog).await.expect("a prewrite");
-        (binlog.tp, binlog.prewrite_value) = (BinlogType::Commit as i32, None);
+        binlog.tp = BinlogType::Commit as i32;
+        binlog.prewrite_value = None;
         binlog.commit_ts = self.timestamps(1).await;
         self.send(&binlog).await.expect("a commit");
         binlog.commit_ts as u64

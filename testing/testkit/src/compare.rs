@@ -143,7 +143,9 @@ impl Comparison {
         let is_in = |set: &BTreeSet<(String, String, String)>| -> Vec<bool> {
             contents.columns.iter().map(|c| set.contains(&(schema.into(), table.into(), c.clone()))).collect()
         };
-        let (numeric, single, ignored) = (is_in(&self.numeric), is_in(&self.single), is_in(&self.ignored));
+        let numeric = is_in(&self.numeric);
+        let single = is_in(&self.single);
+        let ignored = is_in(&self.ignored);
         let json = is_in(&self.json);
         let mut lines: Vec<Vec<u8>> = contents
             .rows

@@ -10,7 +10,8 @@ use std::path::Path;
 pub fn check_generated(page: &str, name: &str, text: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs").join(page);
     let found = fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-    let (begin, end) = (format!("<!-- begin {name} -->\n"), format!("\n<!-- end {name} -->"));
+    let begin = format!("<!-- begin {name} -->\n");
+    let end = format!("\n<!-- end {name} -->");
     let parts = found.split_once(&begin).and_then(|(before, rest)| Some((before, rest.split_once(&end)?)));
     let Some((before, (old, after))) = parts else { panic!("docs/{page} lacks {begin:?} or {end:?}") };
     if std::env::var_os("UPDATE_DOCS").is_some() {

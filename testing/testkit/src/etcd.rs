@@ -70,7 +70,8 @@ impl Etcd {
         let mut members = Vec::new();
         for (n, peer) in peers.iter().enumerate() {
             let data = tempfile::tempdir()?;
-            let (port, health_port) = (free_port(), free_port());
+            let port = free_port();
+            let health_port = free_port();
             let url = format!("{scheme}://127.0.0.1:{port}");
             let mut args = vec![
                 format!("--name=m{n}"),

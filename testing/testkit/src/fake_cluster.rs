@@ -69,7 +69,8 @@ impl Member {
     ) -> anyhow::Result<Self> {
         let url = url_of(&listener, tls.is_some())?;
         let (stop, stopped) = oneshot::channel();
-        let (shared, own) = (Arc::clone(state), url.clone());
+        let shared = Arc::clone(state);
+        let own = url.clone();
         let authority = etcd.map(|etcd| format!("127.0.0.1:{}", etcd.port()));
         let thread = std::thread::Builder::new().name("fake-cluster".to_owned()).spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread()

@@ -72,7 +72,9 @@ pub fn writes(name: &str) -> anyhow::Result<Vec<WriteFrame>> {
     let mut frames = Vec::new();
     while bytes.has_remaining() {
         ensure!(bytes.len() >= 21, "{name}: the last write is cut off");
-        let (at_ns, pump, cluster_id) = (bytes.get_u64_le(), bytes.get_u8(), bytes.get_u64_le());
+        let at_ns = bytes.get_u64_le();
+        let pump = bytes.get_u8();
+        let cluster_id = bytes.get_u64_le();
         let length = bytes.get_u32_le() as usize;
         frames.push(WriteFrame { at_ns, pump, cluster_id, payload: take(&mut bytes, length)? });
     }
@@ -142,7 +144,8 @@ pub fn meta(name: &str) -> anyhow::Result<Vec<(Bytes, Bytes)>> {
     let mut bytes = load(&testdata_dir().join(name).join("meta.bin.zst"))?;
     let mut pairs = Vec::new();
     while bytes.has_remaining() {
-        let (key, value) = (u32_le(&mut bytes)?, u32_le(&mut bytes)?);
+        let key = u32_le(&mut bytes)?;
+        let value = u32_le(&mut bytes)?;
         pairs.push((take(&mut bytes, key)?, take(&mut bytes, value)?));
     }
     pairs.sort();

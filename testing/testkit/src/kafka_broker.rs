@@ -74,7 +74,9 @@ impl KafkaBroker {
 
     fn try_start(authority: Option<&Authority>, settings: &[(&str, &str)]) -> anyhow::Result<Self> {
         let folder = tempfile::tempdir()?;
-        let (port, secure_port, controller) = (free_port(), free_port(), free_port());
+        let port = free_port();
+        let secure_port = free_port();
+        let controller = free_port();
         let data = folder.path().join("data");
         fs::create_dir(&data)?;
         // `kafka-storage format` would write this file, but needs another start of Java.
@@ -125,7 +127,8 @@ impl KafkaBroker {
 }
 
 fn secure_settings(authority: &Authority, folder: &Path) -> anyhow::Result<String> {
-    let (own, keystore) = (authority.issue("kafka", "kafka")?, folder.join("keystore.pem"));
+    let own = authority.issue("kafka", "kafka")?;
+    let keystore = folder.join("keystore.pem");
     fs::write(&keystore, fs::read_to_string(own.key)? + &fs::read_to_string(own.cert)?)?;
     let lines = [
         "ssl.keystore.type=PEM".to_owned(),
@@ -146,8 +149,10 @@ fn secure_settings(authority: &Authority, folder: &Path) -> anyhow::Result<Strin
 fn run(folder: &Path) -> anyhow::Result<Process> {
     let jars = cache().join("kafka");
     ensure!(jars.join("jars").exists(), "there is no Kafka in {}: run `./dev setup test`", jars.display());
-    let (classes, settings) = (jars.join("*"), folder.join("server.properties"));
-    let (classes, settings) = (classes.to_string_lossy(), settings.to_string_lossy());
+    let classes = jars.join("*");
+    let settings = folder.join("server.properties");
+    let classes = classes.to_string_lossy();
+    let settings = settings.to_string_lossy();
     let args = JAVA_FLAGS.into_iter().chain(["-cp", &*classes, "kafka.Kafka", &*settings]);
     let mut process = Process::start("java", args).context("Java must be installed")?;
     process.wait_for_output("Kafka Server started", Duration::from_secs(180))?;

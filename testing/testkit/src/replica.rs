@@ -36,8 +36,11 @@ impl Replica {
         source: &str,
         server: Option<SqlClient>,
     ) -> anyhow::Result<Self> {
-        let (folder, port) = (tempfile::tempdir()?, free_port());
-        let (source, drainer, pd_url) = (source.to_owned(), drainer.to_owned(), pd_url.to_owned());
+        let folder = tempfile::tempdir()?;
+        let port = free_port();
+        let source = source.to_owned();
+        let drainer = drainer.to_owned();
+        let pd_url = pd_url.to_owned();
         let mut replica =
             Replica { syncer: String::new(), source, process: None, drainer, pd_url, port, folder };
         replica.syncer = match server {
@@ -69,7 +72,8 @@ impl Replica {
         let [config, data] =
             ["drainer.toml", "data"].map(|name| self.folder.path().join(name).display().to_string());
         std::fs::write(&config, format!("[syncer]\n{}", self.syncer))?;
-        let (address, [pd, id]) = (format!("127.0.0.1:{}", self.port), self.cluster_flags());
+        let address = format!("127.0.0.1:{}", self.port);
+        let [pd, id] = self.cluster_flags();
         let own =
             [&pd, &id, "-addr", &address, "-config", &config, "-data-dir", &data, "-source", &self.source];
         Ok(self.process.insert(Process::start(&self.drainer, [&own, flags].concat())?))

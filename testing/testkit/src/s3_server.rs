@@ -97,7 +97,8 @@ impl S3Server {
 
     /// The URL of a prefix, with the options for the endpoint and the credentials. The profile `wrong` has a wrong key.
     pub fn url(&self, prefix: &str) -> String {
-        let (port, credentials) = (self.port, self.dir.path().join("credentials"));
+        let port = self.port;
+        let credentials = self.dir.path().join("credentials");
         format!(
             "s3://{BUCKET}/{prefix}?credentials-file={}&endpoint=http://127.0.0.1:{port}",
             credentials.display()

@@ -146,7 +146,8 @@ impl SqlClient {
         let mut views = BTreeMap::new();
         for line in self.sql(&query)?.lines() {
             let (schema, view) = line.split_once('\t').context("a view without a name")?;
-            let (schema, view) = (text(schema)?, text(view)?);
+            let schema = text(schema)?;
+            let view = text(view)?;
             let rows = self.dump_table(&schema, &view).ok();
             views.insert((schema, view), rows);
         }

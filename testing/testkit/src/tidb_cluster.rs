@@ -126,7 +126,8 @@ impl LoneTidb {
     /// # Errors
     /// When the server does not start.
     pub fn start(programs: &TidbPrograms) -> anyhow::Result<Self> {
-        let (folder, port) = (tempfile::tempdir()?, free_port());
+        let folder = tempfile::tempdir()?;
+        let port = free_port();
         let config = folder.path().join("tidb.toml");
         fs::write(&config, TIDB_CONFIG)?;
         let mut flags = tidb_flags(port);
@@ -179,7 +180,8 @@ impl TidbCluster {
             Ok(format!("--config={}", path.display()))
         };
         let data_dir = |name: &str| format!("--data-dir={}", folder.path().join(name).display());
-        let (pd_port, sql_port) = (free_port(), free_port());
+        let pd_port = free_port();
+        let sql_port = free_port();
         let pd = vec![
             config("pd", PD_CONFIG)?,
             data_dir("pd"),

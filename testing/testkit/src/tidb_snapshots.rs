@@ -76,7 +76,8 @@ impl Proxy {
             server.readable().await?;
             servers.push((*ts, server));
         }
-        let (mut request, mut answer) = (vec![0; 1 << 16], vec![0; 1 << 16]);
+        let mut request = vec![0; 1 << 16];
+        let mut answer = vec![0; 1 << 16];
         loop {
             let last = servers.len() - 1;
             let length = tokio::select! {

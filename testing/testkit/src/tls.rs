@@ -68,7 +68,8 @@ impl Authority {
         name: &str,
         (year, month, day): (i32, u8, u8),
     ) -> anyhow::Result<CertFiles> {
-        let (mut params, key) = (leaf_of(name)?, KeyPair::generate()?);
+        let mut params = leaf_of(name)?;
+        let key = KeyPair::generate()?;
         params.not_after = rcgen::date_time_ymd(year, month, day);
         self.write(file, params.signed_by(&key, &*self.root)?.pem(), &key)
     }

@@ -40,7 +40,8 @@ pub(super) async fn compare(registry: &Registry, config: &Config) -> anyhow::Res
     let node = find(registry, NodeKind::Drainer, &config.node_id).await?;
     let names = order(config, &node, "compare").await?;
     ensure!(!names.is_empty(), "the drainer replicates no table with all its rows");
-    let (mut differs, mut failed) = (false, 0);
+    let mut differs = false;
+    let mut failed = 0;
     // The schedule may order the next comparison before we see the end of ours.
     let mut orders = HashMap::new();
     let is_open = |table: &TableReport| {
@@ -88,8 +89,8 @@ async fn wait(
     mut is_open: impl FnMut(&TableReport) -> bool,
 ) -> anyhow::Result<Vec<TableReport>> {
     let mut results: Vec<Option<TableReport>> = vec![None; names.len()];
-    let (mut backoff, mut shown_at) =
-        (Backoff::new(Duration::from_millis(50), Duration::from_millis(500)), Instant::now());
+    let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_millis(500));
+    let mut shown_at = Instant::now();
     while results.iter().any(Option::is_none) {
         tokio::time::sleep(backoff.next_pause()).await;
         let answer = request(config, node, Method::GET, "/tables")

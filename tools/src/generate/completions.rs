@@ -72,7 +72,8 @@ mod tests {
 
     #[test]
     fn zsh_and_fish_have_each_flag_with_one_dash() {
-        let (zsh, fish) = (script(Shell::Zsh), script(Shell::Fish));
+        let zsh = script(Shell::Zsh);
+        let fish = script(Shell::Fish);
         for (flag, commands) in
             [("from", 2), ("dry-run", 1), ("log-rotate", 2), ("config-check", 2), ("storage", 0)]
         {
@@ -86,7 +87,8 @@ mod tests {
 
     #[test]
     fn help_texts_are_escaped() {
-        let (zsh, fish) = (script(Shell::Zsh), script(Shell::Fish));
+        let zsh = script(Shell::Zsh);
+        let fish = script(Shell::Fish);
         assert!(zsh.contains(r"'*-from=[It'\''s \$HOME\: \[a\\b\] \`c\`]:"), "{zsh}");
         assert!(fish.contains(r"-o from -d 'It\'s $HOME: [a\\b] `c`'"), "{fish}");
     }

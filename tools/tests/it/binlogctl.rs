@@ -71,7 +71,9 @@ impl SecureCluster {
     /// With the address as people write it, without a scheme.
     fn ctl(&self, args: &[&str]) -> (Option<i32>, String) {
         let url = self.cluster.url().replace("https://", "");
-        let (ca, cert, key) = (shown(&self.authority.ca()), shown(&self.own.cert), shown(&self.own.key));
+        let ca = shown(&self.authority.ca());
+        let cert = shown(&self.own.cert);
+        let key = shown(&self.own.key);
         run(&[&["-pd-urls", &url, "-ssl-ca", &ca, "-ssl-cert", &cert, "-ssl-key", &key], args].concat())
     }
 
@@ -106,7 +108,8 @@ fn fails(answer: (Option<i32>, String), code: i32, line: &str) {
 #[test]
 fn nodes_are_listed_paused_and_taken_offline() {
     let site = SecureCluster::new();
-    let (mut first, mut second) = (site.pump("pump-1"), site.pump("pump-2"));
+    let mut first = site.pump("pump-1");
+    let mut second = site.pump("pump-2");
     let (code, said) = site.ctl(&[]);
     assert_eq!(code, Some(0), "{said}");
     let lines: Vec<String> = said.lines().map(without_time).collect();

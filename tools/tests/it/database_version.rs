@@ -58,7 +58,8 @@ fn fill(dir: &Path) {
         payload: body.encode_to_vec().into(),
     };
     store.write(Write::Prewrite(prewrite)).unwrap();
-    let (start_ts, commit_ts) = (StartTs::new(BEGIN + 10), CommitTs::new(BEGIN + 20));
+    let start_ts = StartTs::new(BEGIN + 10);
+    let commit_ts = CommitTs::new(BEGIN + 20);
     store.write(Write::Commit(Commit { start_ts, commit_ts, extra: Default::default() })).unwrap();
     store.close().unwrap();
 }

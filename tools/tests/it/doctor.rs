@@ -38,7 +38,8 @@ impl Site {
     }
 
     fn start(&self, program: &str, name: &str, config: &str) -> (Process, String) {
-        let (dir, host) = (self.root.path().join(name), format!("127.0.0.1:{}", free_port()));
+        let dir = self.root.path().join(name);
+        let host = format!("127.0.0.1:{}", free_port());
         let file = dir.with_extension("toml");
         std::fs::write(&file, config).unwrap();
         let flags = [
@@ -117,7 +118,8 @@ fn console(source: &Path) -> impl Fn(&[&str]) + use<> {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_embedded_cluster_is_checked_while_it_breaks() {
     let site = Site::embedded();
-    let ((first, host), (mut second, _)) = (site.pump("p1", ""), site.pump("p2", ""));
+    let (first, host) = site.pump("p1", "");
+    let (mut second, _) = site.pump("p2", "");
     let files = site.root.path().join("files");
     let config = format!("[syncer]\ndb-type = \"file\"\n[syncer.to]\ndir = {files:?}\n");
     let (mut drainer, _) = site.start("drainer", "d1", &config);
@@ -152,7 +154,8 @@ async fn an_embedded_cluster_is_checked_while_it_breaks() {
 
     drainer.stop(PATIENCE).unwrap();
     let mut client = Client::connect(&host).await;
-    let (start_ts, commit_ts) = (client.timestamps(1).await, client.timestamps(1).await);
+    let start_ts = client.timestamps(1).await;
+    let commit_ts = client.timestamps(1).await;
     // The pump refuses this commit if it is too late. It is a gap either way.
     let _ = client
         .send(&Binlog { tp: BinlogType::Commit as i32, start_ts, commit_ts, ..Binlog::default() })
@@ -169,7 +172,8 @@ async fn an_embedded_cluster_is_checked_while_it_breaks() {
 #[test]
 fn an_offline_pump_takes_its_history_with_it() {
     let site = Site::embedded();
-    let (_first, (mut second, _)) = (site.pump("p1", ""), site.pump("p2", ""));
+    let _first = site.pump("p1", "");
+    let (mut second, _) = site.pump("p2", "");
     site.expect(&[], "yes", &[]);
     let offline = tools().args(["binlogctl", "offline-pump", "-node-id=p2", &site.cluster]).output().unwrap();
     assert!(offline.status.success() && second.wait(PATIENCE).unwrap().success(), "{offline:?}");
@@ -274,8 +278,8 @@ async fn tidb_and_the_originals_nodes_are_checked_and_nothing_is_changed() {
 fn one_pump_that_captures_is_enough() {
     let cluster = FakeCluster::with_one_region().unwrap();
     let site = Site::with_pd(&cluster.url());
-    let ((mut first, _), (mut second, _)) =
-        (site.pump("p1", "capture = true"), site.pump("p2", "capture = true"));
+    let (mut first, _) = site.pump("p1", "capture = true");
+    let (mut second, _) = site.pump("p2", "capture = true");
     assert!(wait_until(PATIENCE, || cluster.subscribers() == 2));
     cluster.send_resolved(cluster.now());
     site.expect(&[], "yes", &[]);
@@ -304,14 +308,17 @@ fn a_pump_with_a_full_disk_records_nothing() {
 
 #[test]
 fn mistakes_with_tls_are_told_apart() {
-    let (authority, stranger) = (Authority::new("ca").unwrap(), Authority::new("other").unwrap());
+    let authority = Authority::new("ca").unwrap();
+    let stranger = Authority::new("other").unwrap();
     let cluster = FakeCluster::start_tls(&authority).unwrap();
     let address = cluster.url().replace("https://", "");
     let site = Site::with_pd(&cluster.url());
     let next_week = (jiff::Zoned::now() + jiff::Span::new().days(7)).date();
     let next_week = (next_week.year().into(), next_week.month() as u8, next_week.day() as u8);
     let own = authority.issue_until("pump", "binlog", next_week).unwrap();
-    let (ca, cert, key) = (authority.ca(), own.cert, own.key);
+    let ca = authority.ca();
+    let cert = own.cert;
+    let key = own.key;
     let config = format!(
         "[security]\nssl-ca = {ca:?}\nssl-cert = {cert:?}\nssl-key = {key:?}\ncert-allowed-cn = [\"binlog\"]"
     );
@@ -322,7 +329,8 @@ fn mistakes_with_tls_are_told_apart() {
                 .map(|(name, path)| format!("-ssl-{name}={}", path.display()));
             site.expect(&[&flags[0], &flags[1], &flags[2], more], verdict, expected)
         };
-    let (long, short) = ("-timeout=5s", "-timeout=1s");
+    let long = "-timeout=5s";
+    let short = "-timeout=1s";
     let client = authority.issue("client", "binlog").unwrap();
     expect(
         &site,

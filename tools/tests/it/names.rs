@@ -4,7 +4,8 @@ use std::process::Command;
 
 #[test]
 fn a_link_is_the_program_whose_name_it_has() {
-    let (folder, tools) = (tempfile::tempdir().unwrap(), env!("CARGO_BIN_EXE_tools"));
+    let folder = tempfile::tempdir().unwrap();
+    let tools = env!("CARGO_BIN_EXE_tools");
     let help = |command: &mut Command| command.arg("--help").output().unwrap();
     let own_help = help(&mut Command::new(tools));
     for name in ["pump", "drainer", "arbiter", "reparo", "binlogctl", "tools", "binlog-tools"] {

@@ -21,7 +21,8 @@ fn fill(dir: &Path, gap: bool) {
         (random >> 56) as u8
     };
     let commit = |start: u64| {
-        let (start_ts, commit_ts) = (StartTs::new(start), CommitTs::new(start + 1));
+        let start_ts = StartTs::new(start);
+        let commit_ts = CommitTs::new(start + 1);
         store.write(Write::Commit(Commit { start_ts, commit_ts, extra: Default::default() })).unwrap();
     };
     for n in 1..=RECORDS {
@@ -100,7 +101,8 @@ fn a_corrupt_range_is_named_and_fails() {
     assert_eq!(lines.len(), 2, "{out}");
     let (place, what) = lines[1].strip_prefix("CORRUPT (").unwrap().split_once("]: ").unwrap();
     let (after, through) = place.split_once(", ").unwrap();
-    let (after, through): (u64, u64) = (after.parse().unwrap(), through.parse().unwrap());
+    let after: u64 = after.parse().unwrap();
+    let through: u64 = through.parse().unwrap();
     // A block of 32 KiB holds seven of them. The range begins with the last commit before the block.
     assert!(after % 10 == 0 && through > after && through - after < 100, "{place}");
     assert!(what.contains(dir.path().to_str().unwrap()) && what.contains(".sst"), "{what}");

@@ -23,7 +23,8 @@ pub(super) fn measure(session: &Session, rows: u64) -> anyhow::Result<Vec<(&'sta
         let status = server.sql("SHOW GLOBAL STATUS LIKE 'Handler_read_rnd_next'")?;
         Ok(status.split_whitespace().last().context("no counter")?.parse()?)
     };
-    let (host, user) = ("127.0.0.1".to_owned(), "root".to_owned());
+    let host = "127.0.0.1".to_owned();
+    let user = "root".to_owned();
     let mariadb =
         Destination::MySql(MySqlDestination { host, port: server.port(), user, ..Default::default() });
     let file = session.create_dir(&format!("keyless-{rows}"))?.join("d.db");
@@ -49,7 +50,8 @@ async fn update(destination: &Destination, rows: u64) -> anyhow::Result<f64> {
     };
     let event = |ts: u64, kinds: Vec<ChangeKind>| {
         let changes = kinds.into_iter().map(|kind| RowChange { table: table.clone(), kind }).collect();
-        let (start_ts, commit_ts) = (StartTs::new(ts), CommitTs::new(ts + 1));
+        let start_ts = StartTs::new(ts);
+        let commit_ts = CommitTs::new(ts + 1);
         vec![Event::Transaction(Transaction {
             start_ts,
             commit_ts,
@@ -62,7 +64,8 @@ async fn update(destination: &Destination, rows: u64) -> anyhow::Result<f64> {
     sink.apply(event(10, (0..rows).map(|id| ChangeKind::Insert(row(id, 0))).collect())).await?;
     let updates =
         (0..rows).step_by(10).map(|id| ChangeKind::Update { before: row(id, 0), after: row(id, 1) });
-    let (updates, begun) = (event(20, updates.collect()), Instant::now());
+    let updates = event(20, updates.collect());
+    let begun = Instant::now();
     sink.apply(updates).await?;
     let seconds = begun.elapsed().as_secs_f64();
     sink.close().await?;

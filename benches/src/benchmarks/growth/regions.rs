@@ -19,7 +19,8 @@ pub(super) fn measure(session: &Session, regions: u64) -> anyhow::Result<Vec<(&'
     let pump = Pump::start_capturing(&session.program("pump")?, &dir, &cluster.url())?;
     let meter = Meter::start(pump.target().pid)?;
     wait_until_captured(&cluster, &pump)?;
-    let (start, meter) = (meter.usage()?, Meter::start(pump.target().pid)?);
+    let start = meter.usage()?;
+    let meter = Meter::start(pump.target().pid)?;
     for _ in 0..session.options.duration.map_or(10, |duration| duration.as_secs()) {
         wait_until_captured(&cluster, &pump)?;
     }
@@ -36,7 +37,8 @@ pub(super) fn measure(session: &Session, regions: u64) -> anyhow::Result<Vec<(&'
 pub(super) fn wait_until_captured(cluster: &FakeCluster, pump: &Pump) -> anyhow::Result<()> {
     rpc::runtime()?.block_on(async {
         let mut client = StoreClient::new(rpc::connect(&pump.target().addr).await?);
-        let (now, begun) = (cluster.now(), Instant::now());
+        let now = cluster.now();
+        let begun = Instant::now();
         while client.hello(HelloRequest::default()).await?.into_inner().watermark < now.raw() {
             anyhow::ensure!(begun.elapsed() < START_LIMIT, "the capture does not advance");
             cluster.send_resolved(cluster.now());

@@ -47,7 +47,8 @@ fn with_binlogs(
     cluster: &FakeCluster,
     tables: u64,
 ) -> anyhow::Result<Vec<(&'static str, f64)>> {
-    let (dir, url) = (session.create_dir(&format!("tables-{tables}"))?, cluster.url());
+    let dir = session.create_dir(&format!("tables-{tables}"))?;
+    let url = cluster.url();
     let pump = Pump::start_with(&session.program("pump")?, &dir, &["-pd-urls", &url].map(OsStr::new))?;
     let flags = [
         format!("-pd-urls={url}"),
@@ -66,8 +67,8 @@ fn with_binlogs(
         let prewrite_value = Some(prewrite_value(table.version, vec![(table.id, vec![row])]));
         commit(cluster, &pump, [ddl, Binlog { prewrite_value, ..Binlog::default() }])?;
         let query = format!(r#"SELECT id FROM "db{}.{}""#, number / TABLES_PER_DATABASE, table.name);
-        let (runtime, replica) =
-            (rpc::runtime()?, SqliteConnectOptions::new().filename(dir.join("replica.db")).read_only(true));
+        let runtime = rpc::runtime()?;
+        let replica = SqliteConnectOptions::new().filename(dir.join("replica.db")).read_only(true);
         let read = async || {
             sqlx::raw_sql(AssertSqlSafe(query.clone())).fetch_one(&mut replica.connect().await?).await
         };
@@ -81,7 +82,8 @@ fn with_binlogs(
     let end = [meters[0].usage()?, meters[1].usage()?];
 
     let table = format!("-table=db{}.table{tables}", tables / TABLES_PER_DATABASE);
-    let (from, mut look_seconds) = (url.replace("http://", "-from=pd://"), [0.0; 5]);
+    let from = url.replace("http://", "-from=pd://");
+    let mut look_seconds = [0.0; 5];
     for seconds in &mut look_seconds {
         let begun = Instant::now();
         let look =
@@ -107,7 +109,8 @@ fn with_binlogs(
 
 /// Writes what TiDB writes into TiKV for a CREATE TABLE. Returns the table, and the DDL's binlog.
 fn create(cluster: &FakeCluster, number: u64, at: Ts) -> (Table, Binlog) {
-    let (id, version) = (100 + 2 * number as i64, SchemaVersion(number as i64 + 1));
+    let id = 100 + 2 * number as i64;
+    let version = SchemaVersion(number as i64 + 1);
     let database = |index: u64| Database {
         id: (1 << 40) + index as i64,
         name: format!("db{index}"),
@@ -163,7 +166,8 @@ fn commit(cluster: &FakeCluster, pump: &Pump, binlogs: [Binlog; 2]) -> anyhow::R
             let prewrite =
                 Binlog { start_ts: cluster.now().raw() as i64, prewrite_key: Some("k".into()), ..binlog };
             client.write_binlog(request(&prewrite)).await?;
-            let (tp, commit_ts) = (BinlogType::Commit as i32, cluster.now().raw() as i64);
+            let tp = BinlogType::Commit as i32;
+            let commit_ts = cluster.now().raw() as i64;
             client.write_binlog(request(&Binlog { tp, commit_ts, prewrite_value: None, ..prewrite })).await?;
         }
         Ok(())

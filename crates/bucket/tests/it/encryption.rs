@@ -21,12 +21,14 @@ fn the_store_sees_no_content() {
     let server = S3Server::start();
     let bucket = with_key(&server, "a");
     for len in [0, 1, PIECE - 1, PIECE, PIECE + 1, 9 * PIECE] {
-        let (name, bytes) = (format!("{len:09}"), content(len));
+        let name = format!("{len:09}");
+        let bytes = content(len);
         bucket.create(&name, &bytes).unwrap();
         bucket.create(&name, &bytes).unwrap();
         assert!(bucket.read(&name).unwrap() == bytes);
         assert_eq!(bucket.list().unwrap().last().unwrap().size, len as u64);
-        let (mut reader, mut rest) = (bucket.reader(&name).unwrap(), Vec::new());
+        let mut reader = bucket.reader(&name).unwrap();
+        let mut rest = Vec::new();
         reader.seek(SeekFrom::Start(len as u64 / 2)).unwrap();
         reader.read_to_end(&mut rest).unwrap();
         assert!(rest == bytes[len / 2..]);
@@ -38,7 +40,8 @@ fn the_store_sees_no_content() {
 #[test]
 fn a_wrong_key_and_any_damage_are_errors() {
     let server = S3Server::start();
-    let (bucket, plain) = (with_key(&server, "a"), open(&server.url("")));
+    let bucket = with_key(&server, "a");
+    let plain = open(&server.url(""));
     bucket.create("x", &content(3 * PIECE)).unwrap();
     plain.create("plain", b"text").unwrap();
     let problem = |bucket: &Bucket, name| match bucket.read(name) {
@@ -49,7 +52,8 @@ fn a_wrong_key_and_any_damage_are_errors() {
     assert!(problem(&bucket, "plain").contains("not encrypted"));
     assert!(problem(&with_key(&server, "b"), "x").contains("another key file"));
     let stored = fs::read(server.dir().join("x")).unwrap();
-    let (header, piece) = (40, PIECE + 16);
+    let header = 40;
+    let piece = PIECE + 16;
     let mut flipped = stored.clone();
     flipped[header + piece] ^= 1;
     let swapped = [&stored[..header], &stored[header + piece..], &stored[header..header + piece]].concat();

@@ -24,7 +24,8 @@ fn a_second_writer_is_refused_until_the_first_has_ended() {
 fn a_restarted_owner_takes_over_and_the_old_holder_notices() {
     let server = S3Server::start();
     let bucket = open(&server.url("x"));
-    let (old, new) = (bucket.lock("me").unwrap(), bucket.lock("me").unwrap());
+    let old = bucket.lock("me").unwrap();
+    let new = bucket.lock("me").unwrap();
     server.set_fault(S3Fault::LoseEvery(2));
     for _ in 0..200 {
         if matches!(old.check(), Err(Error::Locked { .. })) {

@@ -31,14 +31,16 @@ fn an_object_is_never_replaced() {
     let server = S3Server::start();
     let bucket = open(&server.url(""));
     for len in [10, 9 << 20] {
-        let (name, bytes) = (len.to_string(), content(len));
+        let name = len.to_string();
+        let bytes = content(len);
         let mut writer = bucket.writer(&name);
         writer.write_all(&bytes).unwrap();
         assert!(matches!(bucket.reader(&name), Err(Error::NotFound { .. })));
         writer.finish().unwrap();
         bucket.create(&name, &bytes).unwrap();
         assert!(matches!(bucket.create(&name, &bytes[1..]), Err(Error::Exists { .. })));
-        let (mut reader, mut end) = (bucket.reader(&name).unwrap(), Vec::new());
+        let mut reader = bucket.reader(&name).unwrap();
+        let mut end = Vec::new();
         reader.seek(SeekFrom::End(-7)).unwrap();
         reader.read_to_end(&mut end).unwrap();
         assert_eq!(end, bytes[len - 7..]);

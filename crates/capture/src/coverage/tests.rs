@@ -187,7 +187,8 @@ fn a_region_that_was_silent_gets_more_time() {
 
 #[test]
 fn a_store_gets_a_limited_number_of_scans() {
-    let (first, rest) = (u64::from(b'a'), MAX_SCANS as u64);
+    let first = u64::from(b'a');
+    let rest = MAX_SCANS as u64;
     let key = |number: u64| Bytes::from(vec![b'k', (first + number) as u8]);
     let region = |number| Region {
         range: KeyRange { start: key(number), end: key(number + 1) },

@@ -45,7 +45,8 @@ fn run(scan: &[Row], live: &[Row]) -> Result<Vec<(u64, String)>, Mismatch> {
 
 /// Moves all prewrites to a file before row `number` and each later one.
 fn run_with_files(scan: &[Row], live: &[Row], number: usize) -> Result<Vec<(u64, String)>, Mismatch> {
-    let (mut matching, mut assembly) = (Matching::new(CommitTs::new(10)), Assembly::default());
+    let mut matching = Matching::new(CommitTs::new(10));
+    let mut assembly = Assembly::default();
     let mut file = SpoolFile::create(&std::env::temp_dir()).unwrap();
     for (at, row) in scan.iter().chain(live).enumerate() {
         if at == scan.len() {
@@ -69,7 +70,8 @@ fn run_with_files(scan: &[Row], live: &[Row], number: usize) -> Result<Vec<(u64,
 #[test]
 fn a_commit_gets_the_images_of_its_prewrite() {
     let new = || Ok(vec![(20, "new".to_owned())]);
-    let (put, commit) = (prewrite(12, Some("new")), commit(12, 20));
+    let put = prewrite(12, Some("new"));
+    let commit = commit(12, 20);
     assert_eq!(run(&[], &[put.clone(), commit.clone()]), new());
     assert_eq!(run(std::slice::from_ref(&put), std::slice::from_ref(&commit)), new());
     assert_eq!(run(&[commit.clone(), put.clone()], &[]), new(), "the scan sends the prewrite last");
@@ -102,7 +104,8 @@ fn imported_rows_do_not_stop_the_capture() {
 
 #[test]
 fn a_rollback_removes_its_prewrite() {
-    let (put, rollback) = (prewrite(12, Some("new")), row(LogType::Rollback, 12, 0, None));
+    let put = prewrite(12, Some("new"));
+    let rollback = row(LogType::Rollback, 12, 0, None);
     assert_eq!(run(&[], &[put.clone(), rollback.clone(), rollback.clone()]), Ok(Vec::new()));
     assert_eq!(run(&[rollback, put.clone()], &[]), Ok(Vec::new()));
     // Another transaction started at the commit_ts of this one, and was rolled back.
@@ -134,7 +137,8 @@ fn missing_and_ambiguous_prewrites_are_noticed() {
 
 #[test]
 fn a_commit_below_the_resolved_timestamp_is_an_error() {
-    let (mut matching, mut assembly) = (Matching::new(CommitTs::new(10)), Assembly::default());
+    let mut matching = Matching::new(CommitTs::new(10));
+    let mut assembly = Assembly::default();
     matching.end_scan(&mut assembly).unwrap();
     matching.resolve(CommitTs::new(20));
     matching.add(&prewrite(12, Some("new")), &mut assembly).unwrap();
@@ -145,7 +149,8 @@ fn a_commit_below_the_resolved_timestamp_is_an_error() {
 #[test]
 fn prewrites_in_files_are_committed_together() {
     let key = |row: &Row, key: &'static str| Row { key: key.into(), ..row.clone() };
-    let (put, commit) = (prewrite(12, Some("new")), commit(12, 20));
+    let put = prewrite(12, Some("new"));
+    let commit = commit(12, 20);
     let rows = [
         key(&put, "a"),
         key(&put, "b"),

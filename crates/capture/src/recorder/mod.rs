@@ -118,7 +118,8 @@ impl Recorder {
         mut next_change: impl FnMut() -> Result<Option<Change>, Error>,
         resolved: CommitTs,
     ) -> Result<Batch, Error> {
-        let (mut batch, mut bytes) = (Batch::default(), 0);
+        let mut batch = Batch::default();
+        let mut bytes = 0;
         while bytes < BATCH_BYTES && !self.schema.has_new_ids() {
             if let Some(fragment) = self.next_fragment().map_err(|source| self.file_error(source))? {
                 bytes += fragment.size();
@@ -204,7 +205,9 @@ impl Recorder {
         let Some(OpenTransaction { mut id, rows, mut schema_writes, notice }) = self.open.take() else {
             return Ok(());
         };
-        let (version, commit_ts, transaction) = (self.schema.version(), id.commit_ts, id);
+        let version = self.schema.version();
+        let commit_ts = id.commit_ts;
+        let transaction = id;
         // Equal timestamps would mark a fake binlog.
         id.start_ts = StartTs::new(id.start_ts.raw().min(commit_ts.raw().saturating_sub(1)));
         if let Some(payload) = rows.finish(version) {

@@ -55,7 +55,8 @@ impl Payload {
         let wanted = self.len.min(max_bytes as u64) as usize;
         let mut out = Vec::with_capacity(wanted);
         while let Some(piece) = self.pieces.front_mut().filter(|_| out.len() < wanted) {
-            let (start, room) = (out.len(), wanted - out.len());
+            let start = out.len();
+            let room = wanted - out.len();
             let is_used_up = match piece {
                 Piece::Memory(bytes) => {
                     out.extend_from_slice(&bytes[..room.min(bytes.len())]);

@@ -113,7 +113,8 @@ fn events_from(
     });
     let mut reader = Interpreter::new(Start::Version(SchemaVersion(1)));
     reader.add_schema_objects(snapshot.objects, snapshot.version).unwrap();
-    let (mut events, mut payload) = (Vec::new(), Vec::new());
+    let mut events = Vec::new();
+    let mut payload = Vec::new();
     while recorder.complete_through() < CommitTs::MAX {
         let before = recorder.complete_through();
         let batch = recorder.convert(|| Ok(changes.next()), CommitTs::MAX).unwrap();
@@ -285,7 +286,8 @@ fn a_restart_or_an_upgrade_during_a_ddl_neither_repeats_nor_loses_it() {
             finished_ts,
             ..SchemaObject::default()
         };
-        let (store, entries) = (open(), stored_at.map(job).iter().map(crate::schema_entry).collect());
+        let store = open();
+        let entries = stored_at.map(job).iter().map(crate::schema_entry).collect();
         store.put_schema(entries, SchemaVersion(2)).unwrap();
         assert_eq!(events_after(Some(store), last_step()).len(), expected, "{stored_at:?}");
     }
@@ -322,7 +324,8 @@ fn each_step_of_import_into_puts_its_table_in_doubt() {
     snapshot
         .objects
         .extend([meta::database_object(&system, SchemaVersion(0)).unwrap(), jobs.unwrap().unwrap()]);
-    let (new_job, later_step) = (code(50, 1, None, Some(10)), code(50, 1, Some(10), Some(10)));
+    let new_job = code(50, 1, None, Some(10));
+    let later_step = code(50, 1, Some(10), Some(10));
     assert_eq!(events_from(snapshot, None, vec![vec![new_job], vec![later_step]]), ["doubt d.t"; 2]);
 }
 

@@ -46,7 +46,8 @@ impl Schema {
 
     /// Starts with a snapshot, for a capture of the tables that `filter` selects.
     pub(crate) fn of_tables(snapshot: &SchemaSnapshot, filter: TableFilter) -> Result<Self, Error> {
-        let (mut tables, mut only) = (Tables::new(None), only_tables::OnlyTables::new(filter));
+        let mut tables = Tables::new(None);
+        let mut only = only_tables::OnlyTables::new(filter);
         only.add(&[meta::JOB_TABLE_ID]);
         tables.only = Some(only);
         Self::fill(tables, snapshot)

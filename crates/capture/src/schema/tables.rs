@@ -147,8 +147,8 @@ impl Tables {
         }
         let mut lost_unique_index = Vec::new();
         for object in written.iter().filter(|object| object.kind() == ObjectKind::Table) {
-            let (database, table) =
-                (object.parent_id, Arc::new(PackedTable::parse(&object.json, SchemaVersion(0))?));
+            let database = object.parent_id;
+            let table = Arc::new(PackedTable::parse(&object.json, SchemaVersion(0))?);
             // PARTITION BY gives the table a new id, possibly some steps before its job is done.
             let by_name =
                 || previous.iter().find(|old| old.database == database && old.table.name == table.name);

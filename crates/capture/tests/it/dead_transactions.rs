@@ -59,7 +59,8 @@ async fn expired_transactions_get_their_true_outcome_and_live_ones_stay() {
     cluster.add_prewrite_lock(lock("tc5", "x5", alive, SHORT));
     // The first key of this transaction has its lock, its primary key not yet.
     cluster.add_prewrite_lock(lock("tc7", "x7", ts(7), LONG));
-    let (tikv, range) = (TikvClient::new(pd.clone()), |start, end| KeyRange::between(start, end));
+    let tikv = TikvClient::new(pd.clone());
+    let range = |start, end| KeyRange::between(start, end);
     let resolve =
         async |start, end, wait| resolve_locks(&pd, &tikv, &range(start, end), Ts::MAX, wait).await.unwrap();
     let at = commit_ts.raw();

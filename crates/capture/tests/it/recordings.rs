@@ -104,10 +104,12 @@ fn play(frames: &[Frame], max_memory: usize, restarts: &[usize]) -> (Transaction
 #[test]
 fn live_changes_and_scans_return_the_same_transactions() {
     for name in ["ddl", "txn"] {
-        let (live, later) = (read(name, "feed").unwrap(), read(name, "late").unwrap());
+        let live = read(name, "feed").unwrap();
+        let later = read(name, "late").unwrap();
         let (mut from_live, live_through) = play(&live, 64 << 20, &[]);
         let (mut from_scan, scanned_through) = play(&later, 1 << 20, &[]);
-        let (after, through) = (first_checkpoint(&live), live_through.min(scanned_through));
+        let after = first_checkpoint(&live);
+        let through = live_through.min(scanned_through);
         from_live.retain(|id, _| id.commit_ts <= through);
         from_scan.retain(|id, _| after < id.commit_ts && id.commit_ts <= through);
         assert!(from_live.len() > 500, "{name}: {}", from_live.len());

@@ -37,7 +37,8 @@ impl Sample {
             ChangeKind::Update { before, after } => (before, Some(after).filter(|_| !self.key.is_empty())),
             ChangeKind::Delete(row) | ChangeKind::Insert(row) => (row, None),
         };
-        let (mut row, mut can_tell) = (vec![None; before.len()], after.is_none());
+        let mut row = vec![None; before.len()];
+        let mut can_tell = after.is_none();
         for (offset, (column, value)) in self.table.table.columns.iter().zip(before).enumerate() {
             let is_lost = column.is_writable()
                 && !column.updates_itself()
@@ -65,7 +66,8 @@ impl Sample {
                 .chain(0..offset.min(present.len()))
                 .find(|place| present[*place].id == old.id)
         });
-        let (places, mut restored): (Vec<Option<usize>>, _) = (places.collect(), 0);
+        let places: Vec<Option<usize>> = places.collect();
+        let mut restored = 0;
         for change in changes {
             let (ChangeKind::Insert(now) | ChangeKind::Update { after: now, .. }) = &change.kind else {
                 continue;

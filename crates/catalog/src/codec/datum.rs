@@ -68,7 +68,8 @@ impl Datum {
             UINT_KEY => Datum::UInt(u64::from_be_bytes(reader.array()?)),
             FLOAT => Datum::Float(decode_sortable_float(u64::from_be_bytes(reader.array()?))),
             DECIMAL => {
-                let (precision, scale) = (reader.byte()?, reader.byte()?);
+                let precision = reader.byte()?;
+                let scale = reader.byte()?;
                 let digits = reader.take(decimal::binary_size(precision, scale)?)?;
                 Datum::Decimal { precision, scale, digits }
             }

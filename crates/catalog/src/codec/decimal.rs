@@ -44,9 +44,12 @@ pub fn decode_decimal(precision: u8, scale: u8, digits: &[u8]) -> Result<Box<str
     };
     // The text is built on the stack: room for a sign and a zero, whole digits, point, fraction.
     let mut text = [b'0'; MAX_PRECISION as usize + 3];
-    let (whole, scale) = (usize::from(precision - scale), usize::from(scale));
+    let whole = usize::from(precision - scale);
+    let scale = usize::from(scale);
     let point = 2 + whole;
-    let (mut bytes, mut flip, mut nonzero) = (digits.iter(), 0x80, false);
+    let mut bytes = digits.iter();
+    let mut flip = 0x80;
+    let mut nonzero = false;
     let mut fill = |group: &mut [u8]| {
         let width = group.len();
         let value = bytes
@@ -56,7 +59,8 @@ pub fn decode_decimal(precision: u8, scale: u8, digits: &[u8]) -> Result<Box<str
         nonzero |= value != 0;
         let mut higher = value;
         for digit in group.iter_mut().rev() {
-            (*digit, higher) = (b'0' + (higher % 10) as u8, higher / 10);
+            *digit = b'0' + (higher % 10) as u8;
+            higher = higher / 10;
         }
         if higher > 0 { Err((width, value)) } else { Ok(()) }
     };
@@ -93,7 +97,8 @@ pub fn encode_decimal(text: &str, precision: u8, scale: u8) -> Result<Bytes, Cod
         return Err(bad("it has other characters than digits and a point"));
     }
     let whole = whole.trim_start_matches('0');
-    let (whole_len, scale) = (usize::from(precision - scale), usize::from(scale));
+    let whole_len = usize::from(precision - scale);
+    let scale = usize::from(scale);
     if whole.len() > whole_len {
         return Err(bad("too many digits before the point"));
     }

@@ -35,7 +35,8 @@ impl JsonBinary {
 impl Duration {
     /// The number by which MySQL stores a TIME.
     pub fn pack(self) -> i64 {
-        let (seconds, micros) = ((self.nanos / 1_000_000_000).abs(), (self.nanos / 1000 % 1_000_000).abs());
+        let seconds = (self.nanos / 1_000_000_000).abs();
+        let micros = (self.nanos / 1000 % 1_000_000).abs();
         let clock = (seconds / 3600) << 12 | (seconds / 60 % 60) << 6 | (seconds % 60);
         (clock << 24 | micros) * self.nanos.signum()
     }
@@ -80,7 +81,8 @@ fn container(elements: &[Element<'_>], width: usize) -> Vec<u8> {
     let number = |number: usize, width| number.to_le_bytes().into_iter().take(width);
     let keys = || elements.iter().filter_map(|(key, ..)| *key);
     let start = 2 * width + keys().count() * (width + 2) + elements.len() * (width + 1);
-    let (mut entries, mut data) = (Vec::new(), Vec::<u8>::new());
+    let mut entries = Vec::new();
+    let mut data = Vec::<u8>::new();
     for key in keys() {
         entries.extend(number(start + data.len(), width).chain(number(key.len(), 2)));
         data.extend(key);

@@ -82,7 +82,8 @@ impl<'a> Search<'a> {
         };
         if (self.is_wanted)(ty) {
             let text = JsonBinary { type_code, body: Bytes::copy_from_slice(body) }.text()?;
-            let (text, bytes) = (text.trim_matches('"').to_owned(), bytes.unwrap_or_default().to_vec());
+            let text = text.trim_matches('"').to_owned();
+            let bytes = bytes.unwrap_or_default().to_vec();
             self.found.push(JsonScalar { path: self.path_text(), ty, text, bytes });
         }
         Ok(())

@@ -94,7 +94,8 @@ impl PackedTime {
             return None;
         }
         // Let years start in March, so that a leap day is the last day of its year.
-        let (year, month) = (i64::from(self.year), i64::from(self.month));
+        let year = i64::from(self.year);
+        let month = i64::from(self.month);
         let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
         let days = 365 * year + year.div_euclid(4) - year.div_euclid(100)
             + year.div_euclid(400)
@@ -112,8 +113,8 @@ impl PackedTime {
 
     /// Converts seconds since 1970 to a time in UTC; `None` if it is not in the years 0 to 9999.
     pub fn of_seconds(seconds: i64, micros: u32) -> Option<Self> {
-        let (days, rest) =
-            (seconds.div_euclid(86_400).checked_add(DAYS_TO_1970)?, seconds.rem_euclid(86_400));
+        let days = seconds.div_euclid(86_400).checked_add(DAYS_TO_1970)?;
+        let rest = seconds.rem_euclid(86_400);
         let era = days.div_euclid(DAYS_OF_400_YEARS);
         let day = days.rem_euclid(DAYS_OF_400_YEARS);
         let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;

@@ -253,7 +253,8 @@ impl TextSchema {
     }
 
     fn known(&self, name: &Name) -> Result<&Known, String> {
-        let (database, table) = (name.0.as_deref().unwrap_or_default(), &name.1);
+        let database = name.0.as_deref().unwrap_or_default();
+        let table = &name.1;
         match self.tables.get(&key(name)) {
             Some(Ok(known)) => Ok(known),
             Some(Err(why)) => {

@@ -98,7 +98,8 @@ impl TableEditor<'_> {
         if cursor.take_any(&["foreign", "check"]) {
             return Ok(());
         }
-        let (primary, unique) = (cursor.take("primary"), cursor.take("unique"));
+        let primary = cursor.take("primary");
+        let unique = cursor.take("unique");
         let is_index = cursor.take("fulltext") || primary || unique;
         if cursor.take_any(&["key", "index"]) || is_index {
             cursor.skip_if_exists();
@@ -147,7 +148,9 @@ impl TableEditor<'_> {
         } else {
             name.or_else(|| names.find(is_free)).unwrap_or_default()
         };
-        let (id, unique, comment) = (self.next_id(), primary || unique && !columns.is_empty(), String::new());
+        let id = self.next_id();
+        let unique = primary || unique && !columns.is_empty();
+        let comment = String::new();
         self.table.indexes.push(Index {
             id,
             name,
@@ -224,7 +227,8 @@ impl TableEditor<'_> {
         let new = &mut definition.column;
         let offset = self.rename_column(old_name.as_ref().unwrap_or(&new.name), &new.name)?;
         let old = self.table.columns.remove(offset);
-        let (was_timestamp, is_timestamp) = (old.ty.tp == tp::TIMESTAMP, new.ty.tp == tp::TIMESTAMP);
+        let was_timestamp = old.ty.tp == tp::TIMESTAMP;
+        let is_timestamp = new.ty.tp == tp::TIMESTAMP;
         if was_timestamp != is_timestamp {
             return Err(format!("the new values of {} depend on the time zone of the session", new.name));
         }

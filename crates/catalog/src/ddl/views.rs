@@ -34,7 +34,8 @@ fn sources_of(view: &TableRef) -> Vec<(String, String)> {
 
 /// Whether the CREATE VIEW in `words` has a table without a database that is not in the view's own database.
 pub(crate) fn takes_database_from_session(words: &[Token<'_>], view: &TableRef) -> bool {
-    let (written, stored) = (sources_in(words, &view.schema), sources_of(view));
+    let written = sources_in(words, &view.schema);
+    let stored = sources_of(view);
     let count = |sources: &[(String, String)], name: &(String, String)| {
         sources.iter().filter(|other| *other == name).count()
     };

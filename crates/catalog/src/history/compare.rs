@@ -93,7 +93,8 @@ impl SameContent for PackedTable {
         if self.has_same_json(other) {
             return true;
         }
-        let (a, b) = (self.unpack(), other.unpack());
+        let a = self.unpack();
+        let b = other.unpack();
         a.json == b.json || *a == Table { json: a.json.clone(), ..(*b).clone() }
     }
 }

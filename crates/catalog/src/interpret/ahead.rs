@@ -207,12 +207,14 @@ mod tests {
                 read.map(|(body, ts)| format!("{:?}", interpret(&mut interpreter, ts, body).unwrap())),
             )
         };
-        let (plain, threads) = (results(None), ThreadPoolBuilder::new().num_threads(3).build().unwrap());
+        let plain = results(None);
+        let threads = ThreadPoolBuilder::new().num_threads(3).build().unwrap();
         for _ in 0..10 {
             assert_eq!(results(Some(&threads)), plain);
         }
         let gate = Arc::new(Mutex::new(()));
-        let (_closed, shared) = (gate.lock(), Arc::clone(&gate));
+        let _closed = gate.lock();
+        let shared = Arc::clone(&gate);
         threads.spawn_broadcast(move |_| drop(shared.lock()));
         assert_eq!(results(Some(&threads)), plain);
     }

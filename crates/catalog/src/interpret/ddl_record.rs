@@ -169,7 +169,8 @@ impl Interpreter {
             ));
             return Ok(Interpreted::no_effect(format!("job {job} cannot be read: {reason}")));
         }
-        let (query, reason) = (query.to_owned(), reason.to_owned());
+        let query = query.to_owned();
+        let reason = reason.to_owned();
         Err(Error::UnreadableJob { commit_ts, job, query, reason })
     }
 }

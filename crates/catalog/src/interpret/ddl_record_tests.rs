@@ -169,7 +169,9 @@ fn many_ddls_need_no_more_memory_than_few() {
     let jobs: i64 = if cfg!(debug_assertions) { 5_000 } else { 100_000 };
     let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(1)));
     interpreter.add_schema_objects(vec![database()], SchemaVersion(1)).unwrap();
-    let (mut peak, mut version, mut page) = (0, 1, Vec::new());
+    let mut peak = 0;
+    let mut version = 1;
+    let mut page = Vec::new();
     let kinds =
         [job_type::CREATE_TABLE, job_type::RENAME_TABLE, job_type::TRUNCATE_TABLE, job_type::DROP_TABLE];
     for number in 0..jobs {

@@ -68,7 +68,8 @@ impl Interpreter {
     /// Decides whether a job moves before a row at `commit_ts`. If it should but cannot, the table is in doubt once the job
     /// is applied.
     fn decide(&mut self, job: &Job, table: &TableRef, commit_ts: CommitTs) -> bool {
-        let (id, after) = (JobId(job.id), self.early.after.unwrap_or_default().raw());
+        let id = JobId(job.id);
+        let after = self.early.after.unwrap_or_default().raw();
         self.early.decided.insert(id);
         // The job's record lies between its last change of the table and its end.
         let (changed, ended) = match self.ended_job(id) {
@@ -89,7 +90,8 @@ impl Interpreter {
     }
 
     fn move_ddl(&mut self, early: &EarlyJob, table: TableRef, start_ts: StartTs, commit_ts: CommitTs) -> Ddl {
-        let (job, id) = (&early.job, table.table.id);
+        let job = &early.job;
+        let id = table.table.id;
         // A stream that starts at a timestamp may have the job's result in its schema already.
         let older = self.history.table_before(id, job.version).filter(|_| table.table.version >= job.version);
         let before = older.map_or(table.clone(), |(_, older)| TableRef { table: older, ..table.clone() });

@@ -239,7 +239,8 @@ fn a_keyless_table_is_in_doubt_after_writes_during_a_reorganisation() {
     };
     // A binlog comes before the end of its job at 50, and a captured record with it.
     for (written_at, ddl_at, expected) in [(25, 49, 0), (35, 49, 1), (35, 50, 1)] {
-        let (before, after) = (keyless(2), keyless(5));
+        let before = keyless(2);
+        let after = keyless(5);
         let reorganise =
             JobSpec { start_ts: 30, ..spec(JOB, job_type::REORGANIZE_PARTITION, 10, 5, Some(&after)) };
         let mut objects = vec![database()];

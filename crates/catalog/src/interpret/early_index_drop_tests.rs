@@ -198,7 +198,8 @@ fn an_index_created_after_the_step_is_kept() {
     let mut interpreter = interpreter_at(Start::Version(SchemaVersion(4)));
     let mut later = without_index(6);
     let mut index = table(6).indexes[1].clone();
-    (index.id, index.name) = (9, "later".into());
+    index.id = 9;
+    index.name = "later".into();
     later.indexes.push(index);
     later.json = table_json(&later).into();
     interpreter

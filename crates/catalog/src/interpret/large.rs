@@ -112,7 +112,8 @@ impl Interpreter {
             return Ok(InterpretedLarge::NeedVersion(version));
         }
         let wrap = |source| record_error(commit_ts, "(not known yet)", "finding its rows", source);
-        let (mut value, mut is_ddl) = (0..0, false);
+        let mut value = 0..0;
+        let mut is_ddl = false;
         let mut cursor = Cursor::new(Arc::clone(&payload), 0, payload.len());
         while let Some((number, content)) = cursor.field().map_err(wrap)? {
             if let Content::Bytes(bytes) = content {
@@ -127,7 +128,8 @@ impl Interpreter {
             return Ok(InterpretedLarge::NoRows);
         }
         let mut cursor = Cursor::new(Arc::clone(&payload), value.start, value.end);
-        let (mut schema_version, mut tables) = (SchemaVersion(0), Vec::new());
+        let mut schema_version = SchemaVersion(0);
+        let mut tables = Vec::new();
         while let Some((number, content)) = cursor.field().map_err(wrap)? {
             match (number, content) {
                 (1, Content::Number(version)) => {
@@ -155,7 +157,8 @@ impl Interpreter {
         }
         let changes = tables.iter().map(|rows| rows.count[SEQUENCE]).sum();
         let tables = tables.into_iter();
-        let (open, decoded) = (None, 0);
+        let open = None;
+        let decoded = 0;
         let large =
             LargeTransaction { start_ts, commit_ts, schema_version, payload, tables, open, decoded, changes };
         Ok(InterpretedLarge::Rows(Box::new(large)))
@@ -173,7 +176,8 @@ impl Interpreter {
             return Ok(None);
         }
         let before = large.decoded;
-        let (mut changes, mut bytes) = (Vec::new(), 0);
+        let mut changes = Vec::new();
+        let mut bytes = 0;
         while changes.len() < CHUNK_ROWS && bytes < CHUNK_BYTES {
             let Some(open) = &mut large.open else {
                 if !self.open_table(large)? {
@@ -185,7 +189,8 @@ impl Interpreter {
                 large.open = None;
                 continue;
             }
-            let (commit_ts, at) = (large.commit_ts, open.at);
+            let commit_ts = large.commit_ts;
+            let at = open.at;
             let wrap = |table: &TableRef, source| {
                 let name = format!("{} ({}.{})", table.table.id, table.schema, table.table.name);
                 record_error(commit_ts, &name, &format!("change {at}"), source)
@@ -200,7 +205,9 @@ impl Interpreter {
             .map_err(|e| wrap(&open.table, e))?;
             let kind = self.without_lost_rows(&open.table, &open.plan, commit_ts, kind);
             changes.extend(kind.map(|kind| RowChange { table: open.table.clone(), kind }));
-            (open.remaining, open.at, large.decoded) = (open.remaining - 1, open.at + 1, large.decoded + 1);
+            open.remaining = open.remaining - 1;
+            open.at = open.at + 1;
+            large.decoded = large.decoded + 1;
         }
         let chunk = Chunk { before, through: (large.decoded < large.changes).then_some(large.decoded) };
         let LargeTransaction { start_ts, commit_ts, schema_version, .. } = *large;
@@ -216,7 +223,8 @@ impl Interpreter {
     /// Opens the next table. Returns false if there is none.
     fn open_table(&mut self, large: &mut LargeTransaction) -> Result<bool, Error> {
         let Some(rows) = large.tables.next() else { return Ok(false) };
-        let (id, changes) = (TableId(rows.table), rows.count[SEQUENCE]);
+        let id = TableId(rows.table);
+        let changes = rows.count[SEQUENCE];
         let Some((table, plan)) = self.plan(large.commit_ts, id, large.schema_version, changes)? else {
             large.decoded += changes;
             return Ok(true);
@@ -292,7 +300,8 @@ fn find_row_lists(
 ) -> Result<RowLists, Error> {
     let mut rows = RowLists { end: mutation.end, ..RowLists::default() };
     let mut cursor = Cursor::new(Arc::clone(payload), mutation.start, mutation.end);
-    let (mut listed, mut unlisted) = ([0u64; 3], 0u64);
+    let mut listed = [0u64; 3];
+    let mut unlisted = 0u64;
     let mut count_change = |rows: &mut RowLists, kind: u64| {
         rows.count[SEQUENCE] += 1;
         let slot = match MutationType::try_from(kind as i32) {

@@ -48,7 +48,8 @@ fn parts(interpreter: &mut Interpreter, body: &PrewriteBody) -> Result<Vec<Trans
 }
 
 fn mixed(count: i64, width: usize) -> Vec<Mutation> {
-    let (t, text) = (table(11, "t", 3), "x".repeat(width));
+    let t = table(11, "t", 3);
+    let text = "x".repeat(width);
     let change = |n: i64| match n % 3 {
         0 => insert_row(&t, 0, &row(n, &text)),
         1 => update_row(&t, 0, &row(n - 1, &text), &row(n - 1, "b")),

@@ -141,7 +141,8 @@ pub struct Interpreter {
 impl Interpreter {
     /// An interpreter with an empty schema history. It asks for the objects that it needs.
     pub fn new(start: Start) -> Self {
-        let (history, plans) = (SchemaHistory::default(), Plans::default());
+        let history = SchemaHistory::default();
+        let plans = Plans::default();
         Interpreter {
             start,
             history,

@@ -134,7 +134,8 @@ impl Cursor {
             usize::try_from(length).map_err(|_| self.malformed("a row that is too large for memory"))?;
         let mut buffer = vec![0; length];
         self.payload.read_at(self.at, &mut buffer).map_err(Error::SpoolFailed)?;
-        (self.buffer, self.buffer_at) = (buffer.into(), self.at);
+        self.buffer = buffer.into();
+        self.buffer_at = self.at;
         Ok(())
     }
 

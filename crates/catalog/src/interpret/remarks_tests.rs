@@ -53,7 +53,8 @@ fn the_frozen_notice_is_read_and_written() {
     );
 
     let mut notice = Notice::default();
-    (notice.imported_tables, notice.unknown_tables) = (vec![10, 10], vec![77]);
+    notice.imported_tables = vec![10, 10];
+    notice.unknown_tables = vec![77];
     notice.sequences.insert(11, 1000);
     assert_eq!(notice.into_payload(SchemaVersion(3)), frozen);
 }

@@ -141,7 +141,8 @@ impl State {
 
     /// The tables with this name, in all databases.
     pub(super) fn tables_named<'a>(&'a self, name: &str) -> impl Iterator<Item = TableRef> + use<'a> {
-        let (hash, name) = (name_hash(name), name.to_lowercase());
+        let hash = name_hash(name);
+        let name = name.to_lowercase();
         self.look_up(&self.by_name, hash).filter(move |found| found.table.name.to_lowercase() == name)
     }
 

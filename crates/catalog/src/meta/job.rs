@@ -340,7 +340,8 @@ pub fn objects_of_job(json: &[u8]) -> Result<Vec<SchemaObject>, Error> {
     let value = parse_json(json)?;
     let parsed = FullJob::of(&value)?;
     let mut objects = parsed.objects()?;
-    let (id, parent_id) = (parsed.job.id, parsed.job.schema_id);
+    let id = parsed.job.id;
+    let parent_id = parsed.job.schema_id;
     objects.push(SchemaObject {
         json: canonical_json(&value),
         parent_id,

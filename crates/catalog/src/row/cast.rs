@@ -194,7 +194,8 @@ impl Conversion<'_> {
 
     fn decimal(&self) -> Result<Value, CodecError> {
         let part = |n: i64| u8::try_from(n).map_err(|_| self.misfit());
-        let (precision, scale) = (part(self.new.ty.flen)?, part(self.new.ty.decimal)?);
+        let precision = part(self.new.ty.flen)?;
+        let scale = part(self.new.ty.decimal)?;
         let digits = self.digits()?;
         let rounded = round_decimal(&digits, usize::from(scale)).ok_or_else(|| self.misfit())?;
         let bytes = encode_decimal(&rounded, precision, scale)?;
@@ -318,18 +319,24 @@ mod tests {
         new: &ColumnType,
         zone: Option<&Zone>,
     ) -> Result<String, crate::Error> {
-        let (old, new) = (column(old.clone()), column(new.clone()));
+        let old = column(old.clone());
+        let new = column(new.clone());
         let value = old.cast(&Value::from_text(text.as_bytes(), &old)?, &new, zone)?;
         Ok(String::from_utf8(value.to_text(&new).unwrap()).unwrap())
     }
 
     #[test]
     fn values_convert_as_in_tidb() {
-        let (int, unsigned, text) =
-            (ColumnType::int(), ColumnType::bigint().unsigned(), ColumnType::varchar(20));
-        let (decimal, double) = (ColumnType::decimal(10, 2), ColumnType::double());
-        let (date, second, milli) = (ColumnType::date(), ColumnType::datetime(0), ColumnType::datetime(3));
-        let (time, year) = (number(tp::DURATION, 10, 0), number(tp::YEAR, 4, 0));
+        let int = ColumnType::int();
+        let unsigned = ColumnType::bigint().unsigned();
+        let text = ColumnType::varchar(20);
+        let decimal = ColumnType::decimal(10, 2);
+        let double = ColumnType::double();
+        let date = ColumnType::date();
+        let second = ColumnType::datetime(0);
+        let milli = ColumnType::datetime(3);
+        let time = number(tp::DURATION, 10, 0);
+        let year = number(tp::YEAR, 4, 0);
         let bit = number(tp::BIT, 10, 0);
         let names = ColumnType::enumeration(["x", "y"]);
         let set = ColumnType { tp: tp::SET, ..names.clone() };
@@ -411,7 +418,8 @@ mod tests {
 
     #[test]
     fn timestamps_convert_in_the_sessions_time_zone() {
-        let (stamp, clock) = (ColumnType::timestamp(0), ColumnType::datetime(0));
+        let stamp = ColumnType::timestamp(0);
+        let clock = ColumnType::datetime(0);
         let zone = Zone::of_location("Asia/Shanghai", 0);
         let shown = |text: &str, old: &ColumnType, new: &ColumnType| {
             converted(text, old, new, zone.as_ref()).unwrap()

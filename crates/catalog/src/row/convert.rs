@@ -182,7 +182,8 @@ pub(crate) fn datum_of(value: &Value, ty: &ColumnType) -> Result<Datum, CodecErr
                 u8::try_from(n)
                     .map_err(|_| CodecError::invalid("the precision or scale of a decimal column is invalid"))
             };
-            let (precision, scale) = (part(ty.flen)?, part(ty.decimal)?);
+            let precision = part(ty.flen)?;
+            let scale = part(ty.decimal)?;
             Datum::Decimal { precision, scale, digits: encode_decimal(text, precision, scale)? }
         }
         Value::Text(v) | Value::Bytes(v) => Datum::Bytes(Bytes::clone(v)),

@@ -108,7 +108,8 @@ impl RowConverter {
             (None, Some(new)) => (self.insert(&handle, &new), None),
             (Some(old), None) => (self.delete(&handle, &old), None),
             (Some(mut old), Some(mut new)) => {
-                let (mut is_visible, mut is_unique) = (false, false);
+                let mut is_visible = false;
+                let mut is_unique = false;
                 for ((old, new), stored) in old.iter_mut().zip(&mut new).zip(&self.columns) {
                     is_visible |= old != new && stored.column.public;
                     is_unique |= old != new && stored.is_unique;

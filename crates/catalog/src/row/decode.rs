@@ -26,7 +26,8 @@ impl Plan {
             Handle::Common(offsets) => {
                 let handle: Result<Vec<Datum>, _> =
                     offsets.iter().map(|_| Datum::decode(&mut reader)).collect();
-                let (handle, mut row) = (handle?, self.read_row(&mut reader)?);
+                let handle = handle?;
+                let mut row = self.read_row(&mut reader)?;
                 for (offset, datum) in offsets.iter().zip(handle) {
                     if let Some(offset) = offset {
                         self.fill_from_handle(&mut row, *offset, datum)?;

@@ -40,7 +40,8 @@ pub(crate) fn value_of_text(raw: &[u8], ty: &ColumnType) -> Result<Value, CodecE
         tp::DOUBLE => Value::Double(text.parse().map_err(|_| bad())?),
         tp::NEW_DECIMAL => {
             let part = |n: i64| u8::try_from(n).map_err(|_| bad());
-            let (precision, scale) = (part(ty.flen)?, part(ty.decimal)?);
+            let precision = part(ty.flen)?;
+            let scale = part(ty.decimal)?;
             let rounded = round_decimal(text, usize::from(scale)).ok_or_else(bad)?;
             Value::Decimal(decode_decimal(precision, scale, &encode_decimal(&rounded, precision, scale)?)?)
         }

@@ -47,7 +47,8 @@ fn every_target_has_a_fuzz_program() {
         let (table, _) = table.split_once("];").unwrap();
         for entry in table.split('(').skip(1) {
             let (name, function) = entry.split_once(", ").unwrap();
-            let (name, function) = (name.trim_matches('"'), function.split(')').next().unwrap());
+            let name = name.trim_matches('"');
+            let function = function.split(')').next().unwrap();
             let program = read(&format!("fuzz_targets/{name}.rs"));
             assert!(program.contains(&format!("binlog_fuzz::{module}::{function}(data)")), "{name}");
             assert!(source.contains(&format!("pub fn {function}(data: &[u8])")), "{function}");

@@ -92,7 +92,8 @@ impl LastImages {
         for (number, change) in (transaction.chunk.before + 1..).zip(changes) {
             header.chunk.through = Some(number);
             let images = self.images_of(&change.table, header);
-            let (is_keyless, is_complete) = (images.is_keyless(), images.is_complete(&change.kind));
+            let is_keyless = images.is_keyless();
+            let is_complete = images.is_complete(&change.kind);
             if is_complete && !is_keyless {
                 let earlier_bytes = images.row_bytes;
                 images.add_change(header, &change.kind);

@@ -92,7 +92,8 @@ impl ImageSource {
             if image.is_some() || !*only_deletes {
                 return Ok(image);
             }
-            (*merge, *only_deletes) = (None, false);
+            *merge = None;
+            *only_deletes = false;
         }
     }
 }
@@ -100,7 +101,8 @@ impl ImageSource {
 impl OrderedImages {
     /// Returns the next images as a transaction for the sink, with the size of its rows. `None`: there are no more.
     pub fn next_transaction(&mut self) -> io::Result<Option<(Transaction, usize)>> {
-        let (mut changes, mut bytes) = (Vec::new(), 0);
+        let mut changes = Vec::new();
+        let mut bytes = 0;
         while changes.len() < MAX_ROWS && bytes < MAX_BYTES {
             let Some(StoredImage { is_new, is_deleted, row }) = self.source.next_image()? else { break };
             bytes += row.len();

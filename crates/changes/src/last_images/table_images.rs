@@ -22,7 +22,8 @@ const MAX_KEPT_BYTES: usize = 1 << 20;
 /// Whether `known` and `table` have the same id, name, columns and indexes. If so, points `known` at the `Arc` of
 /// `table`. The following changes share that `Arc`, so a pointer comparison is enough for them.
 pub(super) fn has_same_definition(known: &mut TableRef, table: &TableRef) -> bool {
-    let (a, b) = (&known.table, &table.table);
+    let a = &known.table;
+    let b = &table.table;
     if known.schema != table.schema || a.id != b.id {
         return false;
     }
@@ -171,7 +172,8 @@ impl TableImages {
         {
             tracing::debug!(%error, "writing some rows twice, because there is no room for temporary files");
         }
-        let (table, transaction) = (self.version.table, self.last_transaction);
+        let table = self.version.table;
+        let transaction = self.last_transaction;
         let from_files = (!self.runs.is_empty()).then(|| ImageSource::Files {
             runs: self.runs,
             merge: None,
@@ -202,7 +204,8 @@ pub(super) fn move_to_file<'a>(
     for (images, run) in tables.into_iter().zip(runs) {
         images.file_bytes += run.len();
         images.runs.push(run);
-        (images.images, images.row_bytes) = (HashMap::new(), 0);
+        images.images = HashMap::new();
+        images.row_bytes = 0;
     }
     Ok(())
 }

@@ -87,10 +87,13 @@ impl NetChange {
     ) -> Self {
         let mut net = NetChange { before, after, ..NetChange::default() };
         if is_selected {
-            (net.selected_count, net.added_copies) = (1, copies);
-            (net.first_commit_ts, net.last_commit_ts) = (commit_ts, commit_ts);
+            net.selected_count = 1;
+            net.added_copies = copies;
+            net.first_commit_ts = commit_ts;
+            net.last_commit_ts = commit_ts;
         } else {
-            let (first_commit_ts, last_commit_ts) = (commit_ts, commit_ts);
+            let first_commit_ts = commit_ts;
+            let last_commit_ts = commit_ts;
             net.earlier_unselected = UnselectedChanges { count: 1, copies, first_commit_ts, last_commit_ts };
         }
         net

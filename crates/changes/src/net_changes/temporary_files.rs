@@ -54,12 +54,15 @@ impl TemporaryFiles {
         mut each: impl FnMut(&NetChangeMap) -> Result<(), E>,
     ) -> Result<(), E> {
         let mut merge = Merge::open(&self.runs).map_err(|source| self.error(source))?;
-        let (mut rows, mut row_bytes, mut last_group) = (NetChangeMap::new(), 0, 0);
+        let mut rows = NetChangeMap::new();
+        let mut row_bytes = 0;
+        let mut last_group = 0;
         while let Some((group, key, net)) = next_row(&mut merge).map_err(|source| self.error(source))? {
             if group != last_group || row_bytes > max_bytes {
                 each(&rows)?;
                 rows.clear();
-                (row_bytes, last_group) = (0, group);
+                row_bytes = 0;
+                last_group = group;
             }
             row_bytes += ENTRY_BYTES + key.len() + net.image_bytes();
             rows.insert(key.into(), net);
@@ -99,12 +102,14 @@ fn put_net_change(out: &mut Vec<u8>, net: &NetChange) {
             }
         }
     }
-    let (first, last) = (net.first_commit_ts.raw(), net.last_commit_ts.raw());
+    let first = net.first_commit_ts.raw();
+    let last = net.last_commit_ts.raw();
     for number in [net.selected_count, net.added_copies as u64, first, last] {
         out.put_u64(number);
     }
     for unselected in [&net.earlier_unselected, &net.later_unselected] {
-        let (first, last) = (unselected.first_commit_ts.raw(), unselected.last_commit_ts.raw());
+        let first = unselected.first_commit_ts.raw();
+        let last = unselected.last_commit_ts.raw();
         for number in [unselected.count, unselected.copies as u64, first, last] {
             out.put_u64(number);
         }

@@ -57,7 +57,8 @@ fn history(steps: &[(u8, u8, u8, bool)]) -> Vec<(ChangeKind, bool)> {
     let mut rows: BTreeMap<i64, Row> = BTreeMap::new();
     let mut out = Vec::new();
     for (id, to, v, selected) in steps {
-        let (id, to) = (i64::from(id % 20), i64::from(to % 20));
+        let id = i64::from(id % 20);
+        let to = i64::from(to % 20);
         let kind = match rows.remove(&id) {
             None => ChangeKind::Insert(row(id, *v)),
             Some(before) if v % 3 == 0 => ChangeKind::Delete(before),
@@ -118,7 +119,8 @@ fn rows_may_take_a_thousand_times_the_memory() {
 /// The order of 75773d9e, in which an interrupted undo has counted its rows.
 #[test]
 fn rows_from_temporary_files_keep_their_released_order() {
-    let (table, mut ids) = (table(true), Vec::new());
+    let table = table(true);
+    let mut ids = Vec::new();
     let mut builder = NetChangeBuilder::new(MemoryLimits { max_bytes: 3_000, ..MemoryLimits::default() });
     for id in 0..16 {
         let change = RowChange { table: table.clone(), kind: ChangeKind::Insert(row(id, 1)) };

@@ -57,7 +57,8 @@ impl Connected for Connection {
 /// Whether the client runs on this machine: it uses a loopback address, or both ends have the same address.
 fn is_local(stream: &TcpStream) -> bool {
     let (Ok(client), Ok(server)) = (stream.peer_addr(), stream.local_addr()) else { return false };
-    let (client, server) = (client.ip().to_canonical(), server.ip().to_canonical());
+    let client = client.ip().to_canonical();
+    let server = server.ip().to_canonical();
     client.is_loopback() || client == server
 }
 

@@ -73,7 +73,8 @@ impl LeaderClient {
                 Ok((cluster_id, leader)) => {
                     info!(%cluster_id, leader = %leader.url, members = ?members, "found PD");
                     let leader = LastLeader { leader: Some(leader), has_failed: false };
-                    let (members, leader) = (Mutex::new(members), tokio::sync::Mutex::new(leader));
+                    let members = Mutex::new(members);
+                    let leader = tokio::sync::Mutex::new(leader);
                     return Ok(LeaderClient { cluster_id, tls, members, leader });
                 }
                 Err(error) if !attempts.wait(Duration::ZERO).await => return Err(error),

@@ -30,7 +30,8 @@ impl Registry {
         ttl: Duration,
         now: Ts,
     ) -> Result<NameLease, Error> {
-        let (started_at, mut is_logged) = (Instant::now(), false);
+        let started_at = Instant::now();
+        let mut is_logged = false;
         loop {
             let waited_millis = u64::try_from(started_at.elapsed().as_millis()).unwrap_or(u64::MAX);
             let now_millis = now.physical().saturating_add(waited_millis);

@@ -320,7 +320,8 @@ impl Etcd {
             failures += 1;
             let tried_all = failures % endpoint_count == 0;
             if is_fatal || (tried_all && !attempts.wait(Duration::ZERO).await) {
-                let (endpoint, waited) = (endpoint.url.clone(), attempts.elapsed());
+                let endpoint = endpoint.url.clone();
+                let waited = attempts.elapsed();
                 return Err(Error::EtcdFailed { operation, endpoint, waited, why });
             }
         }

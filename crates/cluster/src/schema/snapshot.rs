@@ -31,7 +31,8 @@ impl SchemaSnapshot {
         let reader = MetaReader::new(tikv.clone());
         let mut objects = Vec::new();
         for database in reader.databases(ts).await? {
-            let (id, mut start_key) = (database.id, None);
+            let id = database.id;
+            let mut start_key = None;
             objects.push(database);
             loop {
                 let (tables, next) = reader.tables(id, start_key, ts).await?;

@@ -252,7 +252,8 @@ impl VersionTracker {
     /// `newer_than` (zero: not known).
     pub(super) fn add_diff(&mut self, version: SchemaVersion, diff: Option<SchemaDiff>, newer_than: Ts) {
         let open = self.versions.entry(version).or_default();
-        (open.diff, open.newer_than) = (Some(diff), newer_than);
+        open.diff = Some(diff);
+        open.newer_than = newer_than;
     }
 
     /// Adds a version that has no diff yet. It may never get one.
@@ -343,8 +344,9 @@ impl VersionTracker {
                     if !is_wanted || next == Some(&None) {
                         continue;
                     }
-                    let (table, version, next_change) =
-                        (TableId(table), open_version, next.copied().flatten());
+                    let table = TableId(table);
+                    let version = open_version;
+                    let next_change = next.copied().flatten();
                     without_job.push(TableWithoutJob { database, table, version, next_change, id_removed });
                 }
             }
@@ -365,7 +367,8 @@ impl VersionTracker {
     /// - for finished DDLs, the unique indexes that are left;
     /// - for running DDLs, the tables whose unique indexes the caller has to read from TiKV.
     pub(super) fn enforced_indexes(&self, through: SchemaVersion) -> (Vec<SchemaObject>, Vec<TableInDdl>) {
-        let (mut finished_ddls, mut running_ddls) = (Vec::new(), Vec::new());
+        let mut finished_ddls = Vec::new();
+        let mut running_ddls = Vec::new();
         // For each table, the unique indexes left after its next finished job; `None` if that job drops no unique
         // index. The loop runs from newest to oldest, so it has already seen that job.
         let mut next_indexes: HashMap<i64, Option<&SchemaObject>> = HashMap::new();
@@ -377,7 +380,8 @@ impl VersionTracker {
                 // The last version of a job is not an intermediate one.
                 && !open.ends_job_on(diff.table_id.0)
             {
-                let (database, table) = (diff.schema_id, diff.table_id);
+                let database = diff.schema_id;
+                let table = diff.table_id;
                 let table_in_ddl = TableInDdl { database, table, version, newer_than: open.newer_than };
                 match next_indexes.get(&table.0) {
                     Some(enforced_indexes) => finished_ddls

@@ -143,6 +143,7 @@ fn region_info(region: Region, leader: Option<Peer>) -> Result<Option<RegionInfo
     else {
         return Ok(None);
     };
-    let (start, end) = (decode_key(&region.start_key)?, decode_key(&region.end_key)?);
+    let start = decode_key(&region.start_key)?;
+    let end = decode_key(&region.end_key)?;
     Ok(Some(RegionInfo { id: region.id, epoch: region.region_epoch, leader, start, end }))
 }

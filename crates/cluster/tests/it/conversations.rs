@@ -75,7 +75,8 @@ fn pd_is_asked_in_the_originals_words_and_understood() {
 async fn etcd_is_written_in_the_originals_words() {
     let about_pump = |message: &Bytes| message.windows(KEY.len()).any(|part| part == KEY);
     let one = |method: &str| messages(method, true).into_iter().find(about_pump).unwrap();
-    let (range, txn) = (one("/etcdserverpb.KV/Range"), one("/etcdserverpb.KV/Txn"));
+    let range = one("/etcdserverpb.KV/Range");
+    let txn = one("/etcdserverpb.KV/Txn");
     let begin = txn.iter().position(|byte| *byte == b'{').unwrap();
     let status: NodeStatus = serde_json::from_slice(&txn[begin..]).unwrap();
 

@@ -13,7 +13,8 @@ use crate::connect;
 #[tokio::test]
 async fn any_living_member_leads_to_the_cluster() {
     let cluster = FakeCluster::without_etcd().unwrap();
-    let (dead, other) = (format!("127.0.0.1:{}", free_port()), format!("http://127.0.0.1:{}", free_port()));
+    let dead = format!("127.0.0.1:{}", free_port());
+    let other = format!("http://127.0.0.1:{}", free_port());
     cluster.set_other_members(&[&other]);
     let urls = [format!("{dead},{}", cluster.url())];
     let pd = PdClient::connect(&urls, &TlsConfig::default()).await.unwrap();
@@ -37,7 +38,8 @@ async fn timestamps_rise_for_each_and_are_never_the_same_for_two() {
     let oracle = pd.oracle();
     let mut callers = JoinSet::new();
     for n in 0..64u32 {
-        let (pd, oracle) = (pd.clone(), oracle.clone());
+        let pd = pd.clone();
+        let oracle = oracle.clone();
         callers.spawn(async move {
             let mut seen = Vec::new();
             for _ in 0..20 {
@@ -106,7 +108,8 @@ async fn old_versions_are_kept_from_the_lowest_point_that_pd_accepts() {
 async fn leadership_is_followed_and_dead_members_are_left() {
     let mut cluster = FakeCluster::start().unwrap();
     let first = cluster.url();
-    let (second, third) = (cluster.add_member().unwrap(), cluster.add_member().unwrap());
+    let second = cluster.add_member().unwrap();
+    let third = cluster.add_member().unwrap();
     let pd = PdClient::connect(&[first.clone(), second.clone()], &TlsConfig::default()).await.unwrap();
     let registry = Registry::etcd(std::slice::from_ref(&first), &TlsConfig::default()).await.unwrap();
     let node = NodeStatus::new(NodeId::new("p").unwrap(), "h:1", NodeState::Online);

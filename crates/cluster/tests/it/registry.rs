@@ -43,7 +43,8 @@ async fn etcd_holds_what_an_original_pump_would_write() {
 
 #[tokio::test]
 async fn actions_are_logged_once_and_in_order() {
-    let (etcd, dir) = (Etcd::start().unwrap(), tempfile::tempdir().unwrap());
+    let etcd = Etcd::start().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let in_etcd = Registry::etcd(&[etcd.url()], &TlsConfig::default()).await.unwrap();
     for registry in [in_etcd, Registry::directory(dir.path()).unwrap()] {
         assert_eq!(registry.actions().await.unwrap(), []);
@@ -53,14 +54,16 @@ async fn actions_are_logged_once_and_in_order() {
             after: Some(CommitTs::new(470_641_433_747_128_323)),
             ..ActionEntry::default()
         };
-        let (first, mut second) = (action("first"), action("second"));
+        let first = action("first");
+        let mut second = action("second");
         registry.log_action(&second).await.unwrap();
         registry.log_action(&first).await.unwrap();
         second.end(Ts::compose(1_795_000_005_000, 0), ActionResult::Done, "");
         registry.log_action(&second).await.unwrap();
         assert_eq!(registry.actions().await.unwrap(), [second, first]);
         // Two operators at the same time.
-        let (third, fourth) = (action("third"), action("fourth"));
+        let third = action("third");
+        let fourth = action("fourth");
         let (one, other) = tokio::join!(registry.log_action(&third), registry.log_action(&fourth));
         assert!(one.is_ok() && other.is_ok());
         assert_eq!(registry.actions().await.unwrap().len(), 4);
@@ -71,7 +74,8 @@ async fn actions_are_logged_once_and_in_order() {
 /// Pumps that are down or join later read the hold, too.
 #[tokio::test]
 async fn a_hold_lasts_until_nobody_needs_it() {
-    let (mut etcd, dir) = (Etcd::start().unwrap(), tempfile::tempdir().unwrap());
+    let mut etcd = Etcd::start().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let in_etcd = Registry::etcd(&[etcd.url()], &TlsConfig::default()).await.unwrap();
     let in_directory = Registry::directory(dir.path()).unwrap();
     let end = Ts::new(470_641_433_747_128_323);

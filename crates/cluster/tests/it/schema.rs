@@ -197,7 +197,8 @@ fn ddl(interpreter: &mut Interpreter, job: i64) -> Vec<SchemaChange> {
         ..PrewriteBody::default()
     };
     // A commit_ts above all timestamps of the fake cluster.
-    let (start_ts, commit_ts) = (StartTs::new(u64::MAX >> 1), CommitTs::new((u64::MAX >> 1) + 1));
+    let start_ts = StartTs::new(u64::MAX >> 1);
+    let commit_ts = CommitTs::new((u64::MAX >> 1) + 1);
     let mut changes = Vec::new();
     loop {
         match interpreter.interpret(start_ts, commit_ts, &body).unwrap() {

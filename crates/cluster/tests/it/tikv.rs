@@ -142,7 +142,8 @@ async fn outcomes_are_told_and_changed_as_asked() {
     cluster.set_txn(&b"t1"[..], start_ts, Outcome::Committed(CommitTs::new(9)));
     cluster.set_txn(&b"t4"[..], start_ts, Outcome::RolledBack);
     cluster.set_txn(&b"t7"[..], start_ts, Outcome::Locked { ttl_ms: 3000 });
-    let (young, old) = (Ts::compose(1_002_000, 0), Ts::compose(1_004_000, 0));
+    let young = Ts::compose(1_002_000, 0);
+    let old = Ts::compose(1_004_000, 0);
 
     assert_eq!(status(b"t1", young, false).await, TxnStatus::Committed(CommitTs::new(9)));
     assert_eq!(status(b"t4", young, false).await, TxnStatus::RolledBack);

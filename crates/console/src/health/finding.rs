@@ -55,7 +55,9 @@ impl Findings<'_> {
         text: impl Into<String>,
         advice: impl Into<String>,
     ) {
-        let (subject, text, advice) = (self.subject.clone(), text.into(), advice.into());
+        let subject = self.subject.clone();
+        let text = text.into();
+        let advice = advice.into();
         self.all.push(Finding { severity, check, subject, text, advice });
     }
 }

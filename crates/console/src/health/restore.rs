@@ -56,12 +56,15 @@ impl Restore {
         let Some((newest, older)) = restorable.ranges.split_last() else {
             return Self::without_range(Verdict::No, "There is no complete range of binlogs.".to_owned());
         };
-        let (after, through) = (newest.after.ts(), newest.through.ts());
+        let after = newest.after.ts();
+        let through = newest.through.ts();
         let text = if newest.after == CommitTs::ZERO {
             format!("The binlogs have no known gap up to {}.", time_text(through))
         } else {
             let length = Duration::from_millis(through.physical().saturating_sub(after.physical()));
-            let (after, through, length) = (time_text(after), time_text(through), duration_text(length));
+            let after = time_text(after);
+            let through = time_text(through);
+            let length = duration_text(length);
             format!("The binlogs are complete from {after} to {through} ({length}).")
         };
         let mut restore = Restore { verdict: Verdict::Yes, text, range: Some(*newest) };

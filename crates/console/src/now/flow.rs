@@ -144,7 +144,8 @@ fn disk(disk: Disk) -> Markup {
 }
 
 fn drainer(sample: &Sample, report: &Report, node: &Node<Drainer>) -> Markup {
-    let (state, drainer) = (&*sample.state, node.server.answer.given());
+    let state = &*sample.state;
+    let drainer = node.server.answer.given();
     let mut lines = Facts::new();
     if drainer.is_some() {
         lines.push((
@@ -173,8 +174,8 @@ fn destination(node: &Node<Drainer>) -> Markup {
     if let Some(status) =
         status.filter(|status| !(status.accepted_gaps.is_empty() && status.skips.is_empty()))
     {
-        let (gaps, skips) =
-            (counted(status.accepted_gaps.len(), "gap"), counted(status.skips.len(), "transaction"));
+        let gaps = counted(status.accepted_gaps.len(), "gap");
+        let skips = counted(status.skips.len(), "transaction");
         lines.push(("Skipped", html! { (gaps) ", " (skips) }));
     }
     for doubt in status.iter().flat_map(|status| &status.tables_in_doubt).take(5) {

@@ -76,7 +76,8 @@ pub(crate) fn read(file: &Location) -> Result<Backup, String> {
 /// Reads a metadata file without the fields that list data files, which take most of its size. In a file that is no
 /// protocol buffer, the result ends early, and cannot be decoded.
 fn read_bytes(file: &Location) -> io::Result<Vec<u8>> {
-    let (mut content, mut bytes) = (file.open()?, Vec::new());
+    let mut content = file.open()?;
+    let mut bytes = Vec::new();
     let size = content.seek(SeekFrom::End(0))?;
     if size > MAX_META_BYTES {
         return Err(io::Error::other(format!(

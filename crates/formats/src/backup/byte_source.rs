@@ -33,7 +33,8 @@ pub(crate) fn open(
     let mut stored = BufReader::with_capacity(BUFFER_BYTES, CountedFile { file, bytes_read });
     let mut head = Vec::with_capacity(ZSTD.len());
     stored.by_ref().take(ZSTD.len() as u64).read_to_end(&mut head).map_err(Error::reading(location))?;
-    let (is_gzip, is_zstd) = (head.starts_with(GZIP), head.starts_with(ZSTD));
+    let is_gzip = head.starts_with(GZIP);
+    let is_zstd = head.starts_with(ZSTD);
     let stored = io::Cursor::new(head).chain(stored);
     let plain: Box<dyn Read + Send> = if is_gzip {
         Box::new(Decoder(MultiGzDecoder::new(stored)))
@@ -62,7 +63,8 @@ impl<R: Read> Read for Decoder<R> {
 /// Compares a file with its SHA-256 in `checksums.json`.
 pub(crate) fn check_sha256(location: &Location, expected: &str) -> Result<(), Error> {
     let mut file = location.open().map_err(Error::reading(location))?;
-    let (mut digest, mut buffer) = (Sha256::new(), vec![0; BUFFER_BYTES]);
+    let mut digest = Sha256::new();
+    let mut buffer = vec![0; BUFFER_BYTES];
     loop {
         match file.read(&mut buffer).map_err(Error::reading(location))? {
             0 => break,

@@ -60,10 +60,14 @@ impl CsvRows {
 
     /// Reads the values of a line. None: the file ends.
     fn next_values(&mut self) -> io::Result<Option<Vec<Option<Vec<u8>>>>> {
-        let (mut values, mut value) = (Vec::new(), Vec::new());
-        let (mut is_quoted, mut is_empty_line, mut bytes) = (false, true, 0);
+        let mut values = Vec::new();
+        let mut value = Vec::new();
+        let mut is_quoted = false;
+        let mut is_empty_line = true;
+        let mut bytes = 0;
         // The start of the value as the file has it. Only a value without quotes can be NULL.
-        let (mut written, null) = (Vec::new(), self.form.null_word().to_vec());
+        let mut written = Vec::new();
+        let null = self.form.null_word().to_vec();
         loop {
             let Some(byte) = self.take()? else {
                 if is_quoted {

@@ -93,14 +93,16 @@ impl BackupFiles {
     /// If a data file belongs to an unknown table, if the files do not match `checksums.json`, or if a file cannot be
     /// read.
     pub fn read(dir: &Path) -> Result<Self, Error> {
-        let (dir, mut backup) = (&Location::new(dir)?, BackupFiles::default());
+        let dir = &Location::new(dir)?;
+        let mut backup = BackupFiles::default();
         let checksums = Checksums::read(dir)?;
         for definition in checksums.iter().flat_map(|checksums| &checksums.definitions) {
             check_sha256(&dir.join(&definition.name), &definition.sha256)?;
         }
         // Keyed by file name stem, not by table name, because tools encode names differently.
         let mut tables: BTreeMap<String, BackupTable> = BTreeMap::new();
-        let (mut data_files, mut unknown_files) = (Vec::new(), Vec::new());
+        let mut data_files = Vec::new();
+        let mut unknown_files = Vec::new();
         let mut database_stems: Vec<(String, String)> = Vec::new();
         // The order of the names puts a database's file before the files of its tables.
         for (name, bytes) in dir.list().map_err(Error::reading(dir))?.files {

@@ -55,7 +55,8 @@ impl DumpForm {
         files: impl IntoIterator<Item = &'a DataFile>,
         bytes_read: &Arc<AtomicU64>,
     ) -> Result<Self, Error> {
-        let (mut signs, mut last_csv) = (Signs { has_escapes: self.has_escapes, ..Signs::default() }, None);
+        let mut signs = Signs { has_escapes: self.has_escapes, ..Signs::default() };
+        let mut last_csv = None;
         for file in files {
             let needs_null = file.is_csv && self.null.is_none();
             if !signs.are_complete(needs_null) {
@@ -114,7 +115,8 @@ impl Signs {
         limit: usize,
     ) -> io::Result<()> {
         let mut bytes = file.bytes().peekable();
-        let (mut word, mut was_quoted) = (Vec::new(), false);
+        let mut word = Vec::new();
+        let mut was_quoted = false;
         while !self.are_complete(needs_null)
             && let Some(byte) = bytes.next().transpose()?
         {

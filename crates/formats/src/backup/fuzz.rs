@@ -27,7 +27,8 @@ fn metadata(data: &[u8]) {
 
 #[test]
 fn no_metadata_makes_a_reader_panic() {
-    let (mut table, mut br) = (Vec::new(), Vec::new());
+    let mut table = Vec::new();
+    let mut br = Vec::new();
     bytes::encode(1, &br#"{"db_name":{"O":"d"}}"#.to_vec(), &mut table);
     bytes::encode(2, &br#"{"name":{"O":"t"}}"#.to_vec(), &mut table);
     uint64::encode(6, &470_641_326_871_281_705, &mut br);

@@ -60,7 +60,8 @@ pub(crate) fn to_text(sql: Vec<u8>) -> Option<String> {
 /// Returns the value and the length of the literal at the start of `sql`. None: the literal is unterminated.
 fn unquote(sql: &[u8]) -> Option<(Vec<u8>, usize)> {
     let quote = *sql.first()?;
-    let (mut value, mut at) = (Vec::new(), 1);
+    let mut value = Vec::new();
+    let mut at = 1;
     loop {
         let byte = *sql.get(at)?;
         at += 1;

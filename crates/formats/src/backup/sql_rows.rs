@@ -240,7 +240,8 @@ impl SqlRows {
             let chunk = self.bytes.fill_buf()?;
             let stop = chunk.iter().position(|byte| is_stop(*byte));
             let (copied, rest) = chunk.split_at(stop.unwrap_or(chunk.len()));
-            let (length, next) = (copied.len(), rest.first().copied());
+            let length = copied.len();
+            let next = rest.first().copied();
             if out.len() + length > limit {
                 return Err(too_long(limit));
             }

@@ -64,7 +64,8 @@ impl BucketWriter {
     pub fn open(spool: WriterOptions, options: UploadOptions) -> Result<Self, Error> {
         let bucket = Bucket::open(&options.url)?;
         let lock = bucket.lock(&options.owner)?;
-        let (copies, clock) = (upload_dir::prepare(&spool.dir, &bucket)?, spool.clock.clone());
+        let copies = upload_dir::prepare(&spool.dir, &bucket)?;
+        let clock = spool.clock.clone();
         let sizes =
             || copies.iter().map(|path| fs::metadata(path).map(|file| file.len()).ok()).collect::<Vec<_>>();
         let sizes_before = sizes();
@@ -80,7 +81,8 @@ impl BucketWriter {
         for path in &copies {
             fs::remove_file(path).map_err(Error::writing(path))?;
         }
-        let (uploader, last) = (Uploader::start(bucket, lock), CommitTs::ZERO);
+        let uploader = Uploader::start(bucket, lock);
+        let last = CommitTs::ZERO;
         Ok(BucketWriter { writer, uploader, options, clock, first_record: None, last, closed: 0 })
     }
 

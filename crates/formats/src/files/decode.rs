@@ -144,7 +144,8 @@ impl Decoder {
         definition: Option<TableRef>,
         has_details: bool,
     ) -> Result<RowChange, String> {
-        let (schema, table) = (event.schema_name.unwrap_or_default(), event.table_name.unwrap_or_default());
+        let schema = event.schema_name.unwrap_or_default();
+        let table = event.table_name.unwrap_or_default();
         let place = format!("{schema}.{table}");
         let kind = pb_binlog::EventType::try_from(event.tp)
             .map_err(|_| format!("{place}: unknown event type {}", event.tp))?;
@@ -159,9 +160,10 @@ impl Decoder {
         let table = definition.map_or_else(|| self.table(schema, table, &entries, has_details), Ok)?;
         let format = if is_defined { &ValueFormat::Text } else { &self.format };
         let converts_timestamps = is_defined || has_details && matches!(format, ValueFormat::Typed(_));
-        let (update, width) = (kind == pb_binlog::EventType::Update, table.table.columns.len());
-        let (mut before, mut after): (Row, Row) =
-            (vec![None; width], vec![None; if update { width } else { 0 }]);
+        let update = kind == pb_binlog::EventType::Update;
+        let width = table.table.columns.len();
+        let mut before: Row = vec![None; width];
+        let mut after: Row = vec![None; if update { width } else { 0 }];
         // The entries are in the order of the columns, but some may be missing.
         let mut columns = table.table.columns.iter().enumerate();
         for pb in entries {
@@ -256,7 +258,8 @@ fn has_flag(column: &pb_binlog::Column, flag: ColumnFlag) -> bool {
 }
 
 fn primary_key(columns: Vec<IndexColumn>) -> Index {
-    let (name, comment) = ("PRIMARY".to_owned(), String::new());
+    let name = "PRIMARY".to_owned();
+    let comment = String::new();
     Index { id: 1, name, columns, unique: true, primary: true, public: true, invisible: false, comment }
 }
 

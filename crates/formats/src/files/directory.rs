@@ -49,7 +49,8 @@ impl Archive {
     /// As [`Archive::open`].
     pub fn open_with_spool(dir: &Path, spool_dir: PathBuf) -> Result<Self, Error> {
         let dir = Location::new(dir)?;
-        let (mut files, mut corrupt_starts) = (list_files_at(&dir)?, Vec::new());
+        let mut files = list_files_at(&dir)?;
+        let mut corrupt_starts = Vec::new();
         for file in &mut files {
             let (first, is_corrupt) = match file.name.first {
                 Some(first) => (Some(first), false),
@@ -153,7 +154,8 @@ fn list_files_at(dir: &Location) -> Result<Vec<FileInfo>, Error> {
 
 /// The commit_ts of a file's first intact record, and whether corrupt bytes come before it.
 fn first_commit_ts(file: &Location, spool_dir: &Path) -> Result<(Option<CommitTs>, bool), Error> {
-    let (path, mut is_corrupt) = (file.path(), false);
+    let path = file.path();
+    let mut is_corrupt = false;
     let mut first_record = || {
         let mut reader = RecordReader::new(open(file)?, spool_dir.to_owned());
         match reader.read() {

@@ -131,7 +131,8 @@ fn is_same(a: &TableRef, b: &TableRef) -> bool {
 }
 
 fn head(tp: BinlogType, commit_ts: CommitTs) -> pb_binlog::Binlog {
-    let (tp, commit_ts) = (tp as i32, commit_ts.as_i64());
+    let tp = tp as i32;
+    let commit_ts = commit_ts.as_i64();
     pb_binlog::Binlog { tp, commit_ts, has_details: Some(true), ..pb_binlog::Binlog::default() }
 }
 
@@ -239,7 +240,8 @@ fn put_nested(field: u32, out: &mut Vec<u8>, put_contents: impl FnOnce(&mut Vec<
     let length_at = out.len();
     out.push(0);
     put_contents(out);
-    let (end, length) = (out.len(), (out.len() - length_at - 1) as u64);
+    let end = out.len();
+    let length = (out.len() - length_at - 1) as u64;
     let length_bytes = encoded_len_varint(length);
     if length_bytes > 1 {
         out.resize(end + length_bytes - 1, 0);

@@ -63,7 +63,8 @@ impl Part {
         payload: Bytes,
         definitions: &mut Definitions,
     ) -> Result<Self, String> {
-        let (path, bytes) = (path.to_owned(), payload.len());
+        let path = path.to_owned();
+        let bytes = payload.len();
         let details = RecordDetails::decode(payload.clone()).map_err(|error| error.to_string())?;
         let binlog = pb_binlog::Binlog::decode(payload).map_err(|error| error.to_string())?;
         for table in details.tables {
@@ -83,8 +84,8 @@ impl Part {
             early.start_ts = StartTs::new(details.start_ts.saturating_sub(distance));
         }
         let chunk = Chunk { before: 0, through: details.is_continued.then_some(tables.len() as u64) };
-        let (start_ts, schema_version) =
-            (StartTs::new(details.start_ts), SchemaVersion(details.schema_version));
+        let start_ts = StartTs::new(details.start_ts);
+        let schema_version = SchemaVersion(details.schema_version);
         let shares_commit_ts = details.shares_commit_ts;
         Ok(Part {
             path,

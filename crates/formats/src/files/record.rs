@@ -133,7 +133,8 @@ impl<R: Read> RecordReader<R> {
         let mut rest = self.bytes_after(HEADER_LEN);
         let mut payload = crc32c::Crc32cReader::new(rest.by_ref().take(length));
         io::copy(&mut payload, &mut io::sink())?;
-        let (computed, mut stored) = (payload.crc32c(), [0; CHECKSUM_LEN]);
+        let computed = payload.crc32c();
+        let mut stored = [0; CHECKSUM_LEN];
         rest.read_exact(&mut stored)?;
         match u32::from_le_bytes(stored) {
             stored if stored == computed => Ok(stored),
@@ -346,7 +347,8 @@ mod tests {
 
     #[test]
     fn a_wrong_length_does_not_fill_the_memory_and_hides_no_records() {
-        let (large, mut first) = (vec![2; MAX_BUFFERED_RECORD], record(b"first"));
+        let large = vec![2; MAX_BUFFERED_RECORD];
+        let mut first = record(b"first");
         first[7] = 0x7f;
         let bytes = [first, record(b"second"), record(&large), record(b"last")].concat();
         let mut reader = reader(&bytes);

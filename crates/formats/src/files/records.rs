@@ -136,7 +136,9 @@ impl Records {
             self.continued = part.chunk.through.map(|rows| (identity, rows));
             self.unfinished = (self.continued.is_some() || part.shares_commit_ts).then_some(identity.0);
             if part.commit_ts() > self.range.through {
-                (self.early_end, self.record, self.ended) = (None, None, true);
+                self.early_end = None;
+                self.record = None;
+                self.ended = true;
             } else if part.commit_ts() > self.range.after {
                 return Ok(Some(part));
             }
@@ -254,7 +256,8 @@ impl Records {
 
     /// Whether the record is a duplicate. If not, remembers it.
     fn is_duplicate(&mut self, part: &Part, checksum: u32) -> Result<bool, Error> {
-        let (commit_ts, has_details) = (part.commit_ts(), part.binlog.has_details());
+        let commit_ts = part.commit_ts();
+        let has_details = part.binlog.has_details();
         let from = self.seen.partition_point(|seen| seen.commit_ts < commit_ts);
         let mut same_commit_ts = self.seen.range(from..).take_while(|seen| seen.commit_ts == commit_ts);
         // The Go version may repeat what our drainer has written, with other bytes. Ours never repeats a record.
@@ -270,7 +273,8 @@ impl Records {
                 self.duplicates += 1;
                 return Ok(true);
             }
-            let (path, last) = (part.path.clone(), self.highest_commit_ts);
+            let path = part.path.clone();
+            let last = self.highest_commit_ts;
             return Err(Error::OutOfOrder { path, offset: part.offset, commit_ts, last });
         }
         self.highest_commit_ts = commit_ts;

@@ -28,7 +28,8 @@ pub struct TableDetails {
 impl From<&TableRef> for TableDetails {
     fn from(TableRef { schema, table }: &TableRef) -> Self {
         let json = if table.json.is_empty() { meta::table_json(table).into() } else { table.json.clone() };
-        let (schema, name) = (schema.to_string(), table.name.clone());
+        let schema = schema.to_string();
+        let name = table.name.clone();
         TableDetails { schema, name, id: table.id.0, version: table.version.0, json }
     }
 }

@@ -56,7 +56,9 @@ impl Splitter {
 
 impl Fields {
     fn part(&mut self) -> io::Result<Bytes> {
-        let (mut part, mut field, mut has_rows) = (self.head.clone(), Vec::new(), false);
+        let mut part = self.head.clone();
+        let mut field = Vec::new();
+        let mut has_rows = false;
         while self.from.limit() > 0 {
             let is_row = self.rows_end.is_some_and(|end| self.from.limit() > end);
             if is_row && has_rows && part.len() >= PART_BYTES {

@@ -76,8 +76,11 @@ fn may_be_binlog_file(file: &File) -> io::Result<bool> {
 /// Everything up to the checkpoint was synced, and nobody will write it again. So damage there must stay, for readers to
 /// report. Without a checkpoint, only damage after the last intact record counts.
 fn scan(file: &File, checkpoint: Option<CommitTs>) -> io::Result<(LastRecords, Option<u64>)> {
-    let (file_len, mut reader) = (file.metadata()?.len(), BufReader::with_capacity(1 << 20, file));
-    let (mut last, mut offset, mut cut_at) = (LastRecords::default(), 0, None);
+    let file_len = file.metadata()?.len();
+    let mut reader = BufReader::with_capacity(1 << 20, file);
+    let mut last = LastRecords::default();
+    let mut offset = 0;
+    let mut cut_at = None;
     while offset < file_len {
         match check_record(&mut reader, file_len - offset)? {
             Record::Intact { commit_ts, .. }
@@ -87,7 +90,8 @@ fn scan(file: &File, checkpoint: Option<CommitTs>) -> io::Result<(LastRecords, O
             }
             Record::Intact { commit_ts, len } => {
                 last.add(LastRecords { commit_ts, count: 1 });
-                (offset, cut_at) = (offset + len, None);
+                offset = offset + len;
+                cut_at = None;
             }
             Record::Damaged(commit_ts) => {
                 let was_synced =
@@ -107,7 +111,8 @@ pub(crate) fn check_record(reader: &mut impl Read, available: u64) -> io::Result
     if available < overhead {
         return Ok(Record::Damaged(None));
     }
-    let (magic, length) = (u32::from_le_bytes(read_array(reader)?), u64::from_le_bytes(read_array(reader)?));
+    let magic = u32::from_le_bytes(read_array(reader)?);
+    let length = u64::from_le_bytes(read_array(reader)?);
     let mut payload = crc32c::Crc32cReader::new(reader.take(length));
     let mut first_fields = Vec::new();
     payload.by_ref().take(FIRST_FIELDS_LEN).read_to_end(&mut first_fields)?;
@@ -138,7 +143,8 @@ fn parse_commit_ts(first_fields: &[u8]) -> Option<CommitTs> {
 /// Corrects the first bytes of a payload of `length` bytes, if one flipped bit in them explains the `difference` between
 /// its computed and its stored checksum.
 fn correct_bit(first: &[u8], length: u64, difference: u32) -> Option<Vec<u8>> {
-    let (checksum, rest_len) = (crc32c::crc32c(first), length as usize - first.len());
+    let checksum = crc32c::crc32c(first);
+    let rest_len = length as usize - first.len();
     (0..8 * first.len()).find_map(|bit| {
         let mut corrected = first.to_vec();
         corrected[bit / 8] ^= 1 << (bit % 8);

@@ -34,7 +34,8 @@ fn complete_values(values: Row, in_file: &Table, table: &Table) -> Result<Row, S
     let mut row = vec![None; table.columns.len()];
     for (found, value) in in_file.columns.iter().zip(values).filter(|(found, _)| !found.hidden) {
         let is_same_type = |column: &&Column| {
-            let (a, b) = (&column.ty, &found.ty);
+            let a = &column.ty;
+            let b = &found.ty;
             if a.is_string() { b.is_string() && a.is_bytes() == b.is_bytes() } else { a.tp == b.tp }
         };
         let at_same_offset = table.columns.get(found.offset).filter(|column| column.name == found.name);

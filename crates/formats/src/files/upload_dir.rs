@@ -68,7 +68,8 @@ pub(crate) fn prepare(dir: &Path, bucket: &Bucket) -> Result<Vec<PathBuf>, Error
 /// Copies an object to `path`, and returns its size. An incomplete copy has another name, so that it never looks like a
 /// closed file.
 fn download(bucket: &Bucket, name: &str, path: &Path) -> Result<u64, Error> {
-    let (mut object, temporary) = (bucket.reader(name)?, path.with_file_name("download.tmp"));
+    let mut object = bucket.reader(name)?;
+    let temporary = path.with_file_name("download.tmp");
     tracing::info!(file = name, bytes = object.size(), "reading the last binlog file, to see where it ends");
     let mut copy = || {
         let mut file =

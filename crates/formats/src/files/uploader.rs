@@ -71,7 +71,8 @@ impl Uploader {
         let shared = Arc::new(Shared::default());
         let worker = Worker { bucket, lock, shared: Arc::clone(&shared) };
         let thread = thread::spawn(move || {
-            let (end, shared) = (worker.run(), Arc::clone(&worker.shared));
+            let end = worker.run();
+            let shared = Arc::clone(&worker.shared);
             // This releases the lock.
             drop(worker);
             shared.change(|state| state.end = Some(end));
@@ -138,7 +139,8 @@ impl Worker {
             if state.must_stop {
                 return Ok(());
             }
-            let (file, to_delete) = (state.files.front().cloned(), state.to_delete.take());
+            let file = state.files.front().cloned();
+            let to_delete = state.to_delete.take();
             drop(state);
             if let Some(file) = file {
                 self.upload(&file)?;
@@ -151,7 +153,8 @@ impl Worker {
 
     /// Tries until the upload is complete, or the thread must stop.
     fn upload(&self, file: &FileInfo) -> Result<(), Error> {
-        let (name, mut backoff) = (&file.name.text, Backoff::new(FIRST_PAUSE, MAX_PAUSE));
+        let name = &file.name.text;
+        let mut backoff = Backoff::new(FIRST_PAUSE, MAX_PAUSE);
         while let Err(error) = self.lock.check().and_then(|()| self.bucket.upload(name, &file.path)) {
             if !error.is_transient() {
                 return Err(error.into());

@@ -91,7 +91,8 @@ impl Writer {
             Some(last) if is_plain(&last) => (last.name.index, last.path.clone()),
             last => new_path(&options, last.map_or(0, |last| last.name.index + 1)),
         };
-        let (file, encoder) = (open_file(&options.dir, &path)?, Encoder::new(options.zone.clone()));
+        let file = open_file(&options.dir, &path)?;
+        let encoder = Encoder::new(options.zone.clone());
         Ok(Writer { options, encoder, file, path, index, unfinished: None, existing, payload: Vec::new() })
     }
 
@@ -118,7 +119,8 @@ impl Writer {
                 self.finish_record()
             }
             Event::Transaction(transaction) => {
-                let (commit_ts, start_ts) = (transaction.commit_ts, transaction.start_ts);
+                let commit_ts = transaction.commit_ts;
+                let start_ts = transaction.start_ts;
                 let is_same =
                     |record: &&Unfinished| (record.commit_ts, record.start_ts) == (commit_ts, start_ts);
                 for changes in transaction.changes.chunks(CHANGES_AT_ONCE) {

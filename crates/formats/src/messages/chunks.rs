@@ -99,7 +99,9 @@ impl Chunks {
     /// # Errors
     /// What is wrong with the message.
     pub fn decode_next(&mut self, decoder: &mut Decoder, max_bytes: usize) -> Result<Event, String> {
-        let (before, mut bytes, mut tables) = (self.decoded_changes, 0, Vec::new());
+        let before = self.decoded_changes;
+        let mut bytes = 0;
+        let mut tables = Vec::new();
         while bytes <= max_bytes
             && let Some((description, encoded)) = self.tables.front_mut()
         {

@@ -42,7 +42,8 @@ pub struct Packer {
 impl Packer {
     /// Creates a packer that writes TIMESTAMPs as local times in `zone`. It keeps no message of more than `max_bytes`.
     pub fn new(zone: TimeZone, max_bytes: usize) -> Self {
-        let (finished, raised) = (Vec::new(), VecDeque::new());
+        let finished = Vec::new();
+        let raised = VecDeque::new();
         Packer { zone, max_bytes, open: None, finished, last_stated: CommitTs::ZERO, raised }
     }
 
@@ -62,7 +63,8 @@ impl Packer {
             Event::Ddl(ddl) => {
                 let Some(mut text) = ddl_text(ddl) else { return };
                 if let Some(old) = moved_from_default_database(ddl) {
-                    (text.database, text.table) = (&old.schema, &old.table.name);
+                    text.database = &old.schema;
+                    text.table = &old.table.name;
                 }
                 let message = Binlog {
                     tp: BinlogType::Ddl.into(),

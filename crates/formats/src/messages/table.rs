@@ -73,7 +73,8 @@ pub(crate) fn decode(fields: &message::Table) -> Result<TableRef, String> {
 
 fn column(offset: usize, info: &ColumnInfo) -> Result<Column, String> {
     let mut column = conventions::column_of_type(offset, &info.name, &info.mysql_type)?;
-    (column.ty.flen, column.ty.decimal) = (info.flen.into(), info.decimal.into());
+    column.ty.flen = info.flen.into();
+    column.ty.decimal = info.decimal.into();
     if info.is_primary_key {
         column.ty.flag |= flag::PRI_KEY | flag::NOT_NULL;
     }

@@ -60,8 +60,10 @@ impl ColumnFormat {
             _ => Some(UTF_8),
         };
         let length = usize::try_from(ty.flen).unwrap_or(0);
-        let (bytes, bits) = (length.saturating_mul(character), length.clamp(1, 64));
-        let ([low, high, ..], length_width) = (bytes.to_le_bytes(), 1 + usize::from(bytes > 255));
+        let bytes = length.saturating_mul(character);
+        let bits = length.clamp(1, 64);
+        let [low, high, ..] = bytes.to_le_bytes();
+        let length_width = 1 + usize::from(bytes > 255);
         let plain = |width| (ty.tp, Vec::new(), width);
         let sized = |code, width: u8| (code, vec![width], width.into());
         let time = |code| (code, vec![ty.fsp()], ty.fsp().div_ceil(2).into());
@@ -154,7 +156,8 @@ impl ColumnFormat {
             // One number in fixed point, shifted so that its bytes sort.
             (TIME2, Value::Duration { nanos, .. }) => {
                 let packed = Duration { nanos: *nanos }.pack();
-                let (clock, fraction) = (packed / (1 << 24), packed % (1 << 24) / micros_in_unit());
+                let clock = packed / (1 << 24);
+                let fraction = packed % (1 << 24) / micros_in_unit();
                 out.put_int(((clock + (1 << 23)) << (8 * self.width)) + fraction, 3 + self.width);
             }
             _ => return None,

@@ -142,7 +142,8 @@ impl FileReader {
             return Ok(None);
         }
         let header = self.peek(HEADER_LEN)?.first_chunk().map(Header::parse).unwrap_or_default();
-        let (len, end) = (header.len as usize, self.position.offset + u64::from(header.len));
+        let len = header.len as usize;
+        let end = self.position.offset + u64::from(header.len);
         let has_checksum = |(bytes, checksum): (&[u8], &[u8; CHECKSUM_LEN])| {
             crc32fast::hash(bytes).to_le_bytes() == *checksum
         };
@@ -151,7 +152,8 @@ impl FileReader {
         if !is_plausible || !self.peek(len)?.split_last_chunk().is_some_and(has_checksum) {
             return Err(self.damage());
         }
-        (self.position.offset, self.used) = (end, self.used + len);
+        self.position.offset = end;
+        self.used = self.used + len;
         Ok(Some(Event { header, bytes: &self.buffer[self.used - len..self.used] }))
     }
 
@@ -162,7 +164,8 @@ impl FileReader {
             gtid = event.gtid().or(gtid);
             if let Some((gtid, commit_ts)) = gtid.zip(event.commit_ts()) {
                 point.gtids.push(gtid);
-                (point.position, point.commit_ts) = (self.position, commit_ts);
+                point.position = self.position;
+                point.commit_ts = commit_ts;
                 return Ok(true);
             }
         }
@@ -177,7 +180,8 @@ pub fn find_last(
     is_reached: impl Fn(&Point) -> bool,
 ) -> io::Result<Option<Point>> {
     for file in file_numbers(dir)?.into_iter().rev().filter(|file| *file <= limit.file) {
-        let ((mut reader, mut point), mut found) = (FileReader::at_first_group(dir, file, limit)?, None);
+        let (mut reader, mut point) = FileReader::at_first_group(dir, file, limit)?;
+        let mut found = None;
         while reader.next_group(&mut point)? && is_reached(&point) {
             found = Some(point.clone());
         }

@@ -47,7 +47,8 @@ impl TableMap {
             .collect();
         let columns: Vec<_> =
             stored.iter().map(|column| (column.offset, ColumnFormat::of(&column.ty))).collect();
-        let (id, mut body) = (table.id.0.unsigned_abs(), Vec::new());
+        let id = table.id.0.unsigned_abs();
+        let mut body = Vec::new();
         const EXACT_BIT_LENGTHS: u16 = 1;
         body.put_uint_le(id, 6);
         body.put_u16_le(EXACT_BIT_LENGTHS);
@@ -63,7 +64,8 @@ impl TableMap {
         put_bits(&mut body, stored.iter().map(|column| !column.ty.is_not_null()));
 
         let mut fields = std::collections::BTreeMap::<u8, Vec<u8>>::new();
-        let (mut signs, mut collations) = (Vec::new(), Vec::new());
+        let mut signs = Vec::new();
+        let mut collations = Vec::new();
         for (Column { name, ty, .. }, (_, format)) in stored.iter().zip(&columns) {
             put_counted(fields.entry(NAMES).or_default(), name.as_bytes());
             if ty.is_integer() || matches!(ty.tp, tp::FLOAT | tp::DOUBLE | tp::NEW_DECIMAL | tp::YEAR) {

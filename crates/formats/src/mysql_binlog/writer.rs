@@ -33,8 +33,8 @@ pub struct Writer {
 
 /// Reads a file up to its end or its first damage. Returns the end of its groups, and their number.
 fn scan(dir: &Path, file: u64, last: &mut LastRecords) -> io::Result<(Point, u64)> {
-    let ((mut reader, mut end), mut groups) =
-        (FileReader::at_first_group(dir, file, Position::start_of(u64::MAX))?, 0);
+    let (mut reader, mut end) = FileReader::at_first_group(dir, file, Position::start_of(u64::MAX))?;
+    let mut groups = 0;
     loop {
         match reader.next_group(&mut end) {
             Ok(true) => last.add(LastRecords { commit_ts: end.commit_ts, count: 1 }),
@@ -53,12 +53,14 @@ fn create_file(
     earlier: &GtidSet,
 ) -> io::Result<AppendFile> {
     const IGNORABLE: u16 = 0x80;
-    let (mut bytes, mut gtids) = (MAGIC.to_vec(), Vec::new());
+    let mut bytes = MAGIC.to_vec();
+    let mut gtids = Vec::new();
     earlier.encode(&mut gtids);
     for (kind, flags, body) in
         [(kind::FORMAT_DESCRIPTION, 0, event::format_description()), (kind::PREVIOUS_GTIDS, IGNORABLE, gtids)]
     {
-        let (seconds, offset) = ((options.clock.unix_millis() / 1000) as u32, bytes.len() as u64);
+        let seconds = (options.clock.unix_millis() / 1000) as u32;
+        let offset = bytes.len() as u64;
         Header { seconds, kind, server_id, flags, ..Header::default() }.put_at(&mut bytes, offset, &body);
     }
     let path = options.dir.join(file_name(file));
@@ -72,7 +74,8 @@ impl Writer {
         if synced == Position::default() && file_numbers(&options.dir)?.is_empty() {
             create_file(&options, server_id, 1, &GtidSet::default())?;
         }
-        let (mut files, mut existing) = (file_numbers(&options.dir)?, LastRecords::default());
+        let mut files = file_numbers(&options.dir)?;
+        let mut existing = LastRecords::default();
         let last = files.pop().map(|file| scan(&options.dir, file, &mut existing)).transpose()?;
         let (mut end, groups_in_file) = last.unwrap_or_default();
         if end.position < synced {
@@ -174,7 +177,8 @@ impl Writer {
             return Ok(());
         }
         self.rotate(commit_ts.ts().prev().into())?;
-        let (gtid, earlier) = (self.end.gtids.next(uuid), self.groups_in_file);
+        let gtid = self.end.gtids.next(uuid);
+        let earlier = self.groups_in_file;
         self.group = Some((gtid, commit_ts));
         self.build(kind::GTID, |body| event::put_gtid(body, gtid, earlier, commit_ts, has_statement))
     }
@@ -182,7 +186,8 @@ impl Writer {
     fn end_group(&mut self) -> io::Result<()> {
         let Some((gtid, commit_ts)) = self.group.take() else { return Ok(()) };
         self.end.gtids.push(gtid);
-        (self.end.position.offset, self.end.commit_ts) = (self.file.end(), commit_ts);
+        self.end.position.offset = self.file.end();
+        self.end.commit_ts = commit_ts;
         self.groups_in_file += 1;
         self.file.finish()
     }
@@ -198,7 +203,8 @@ impl Writer {
         self.file.finish()?;
         self.file.sync()?;
         self.file = create_file(&self.options, self.server_id, next.file, &self.end.gtids)?;
-        (self.end.position, self.groups_in_file) = (Position { offset: self.file.end(), ..next }, 0);
+        self.end.position = Position { offset: self.file.end(), ..next };
+        self.groups_in_file = 0;
         Ok(())
     }
 
@@ -213,7 +219,8 @@ impl Writer {
         if HEADER_LEN + body.len() + CHECKSUM_LEN > MAX_EVENT_LEN {
             return Err(io::Error::other(format!("a row at commit_ts {commit_ts} has more than 1 GiB")));
         }
-        let (seconds, offset) = ((commit_ts.ts().physical() / 1000) as u32, self.file.end());
+        let seconds = (commit_ts.ts().physical() / 1000) as u32;
+        let offset = self.file.end();
         let flags = if kind == kind::QUERY { Query::SUPPRESS_USE } else { 0 };
         let header = Header { seconds, kind, server_id: self.server_id, flags, ..Header::default() };
         self.file.add(|out| header.put_at(out, offset, body))

@@ -111,7 +111,8 @@ impl Reader {
     /// # Errors
     /// When a file is damaged or missing.
     pub fn next_events(&mut self) -> Result<Vec<Decoded>, Error> {
-        let (mut events, mut bytes) = (Vec::new(), 0);
+        let mut events = Vec::new();
+        let mut bytes = 0;
         while bytes < BATCH_BYTES
             && let Some(message) = self.next_message()?
         {
@@ -150,8 +151,9 @@ impl Reader {
             self.record = if self.complete.commit_ts < self.through { self.next_record()? } else { None };
             if self.record.is_none() {
                 if self.through < CommitTs::MAX && self.complete.commit_ts < self.through {
-                    let (path, offset, through) =
-                        (self.dir.clone(), self.complete.offset, self.complete.commit_ts);
+                    let path = self.dir.clone();
+                    let offset = self.complete.offset;
+                    let through = self.complete.commit_ts;
                     return Err(Error::Damaged { path, offset, through });
                 }
                 return Ok(None);
@@ -181,7 +183,8 @@ impl Reader {
                 // A crash has interrupted the last write. So the sink has not got these events.
                 Some(CheckedRecord::Damaged { is_interrupted: true, .. }) if self.files.len() == 0 => {}
                 Some(CheckedRecord::Damaged { offset, .. }) => {
-                    let (path, through) = (path.clone(), self.complete.commit_ts);
+                    let path = path.clone();
+                    let through = self.complete.commit_ts;
                     self.damage.get_or_insert(Error::Damaged { path, offset, through });
                 }
                 None => self.file = None,
@@ -194,13 +197,16 @@ impl Reader {
         let Some(LogFile { info, handle }) = self.files.next() else { return Ok(false) };
         let FileInfo { path, name, .. } = info;
         if name.index != self.next_file {
-            let (dir, index, through) = (self.dir.clone(), self.next_file, self.complete.commit_ts);
+            let dir = self.dir.clone();
+            let index = self.next_file;
+            let through = self.complete.commit_ts;
             self.damage.get_or_insert(Error::MissingFile { dir, index, through });
         }
         self.next_file = name.index + 1;
         // The records of one commit_ts are always in one file.
         if name.index != self.complete.file {
-            (self.complete.file, self.complete.offset) = (name.index, 0);
+            self.complete.file = name.index;
+            self.complete.offset = 0;
         }
         let records = match handle {
             Some(handle) => CheckedRecords::of_file(handle, self.complete.offset),

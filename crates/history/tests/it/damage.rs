@@ -78,12 +78,14 @@ fn a_running_pump_notices_a_removed_segment() {
 
 #[test]
 fn a_flipped_bit_in_any_object_never_changes_a_result() {
-    let (pump, mut random) = (three_segments(), StdRng::seed_from_u64(seed()));
+    let pump = three_segments();
+    let mut random = StdRng::seed_from_u64(seed());
     let facts = |archive: &History| {
         format!("{:?}", (read(archive, ALL).ok(), archive.snapshot().gaps(), archive.store().origin()))
     };
     let intact = facts(&pump.archive_alone().unwrap());
-    let (segment, manifest) = (pump.objects("sst").remove(1), pump.objects("json").pop().unwrap());
+    let segment = pump.objects("sst").remove(1);
+    let manifest = pump.objects("json").pop().unwrap();
     let name = |path: &Path| path.file_name().unwrap().to_str().unwrap().to_owned();
     for (object, count) in [(segment.clone(), 10), (manifest, 40), (pump.objects("gz").pop().unwrap(), 4)] {
         for _ in 0..rounds(count) {

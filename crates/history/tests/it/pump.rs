@@ -27,9 +27,12 @@ pub(crate) fn hour(number: u64) -> CommitTs {
 
 impl Pump {
     pub(crate) fn start() -> Self {
-        let (server, dir) = (S3Server::start(), tempfile::tempdir().unwrap());
+        let server = S3Server::start();
+        let dir = tempfile::tempdir().unwrap();
         let mut options = Options::new(ClusterId(7), NodeId::new("pump").unwrap(), SystemClock::handle());
-        (options.oracle_ts, options.sync, options.tuning.fragment_bytes) = (CommitTs::MAX, false, 4096);
+        options.oracle_ts = CommitTs::MAX;
+        options.sync = false;
+        options.tuning.fragment_bytes = 4096;
         let path = dir.path().join("binlog");
         let store = Store::open(&path, options).unwrap();
         let index = IndexDirectory::of_store(&path, store.uuid());
@@ -44,11 +47,13 @@ impl Pump {
 
     /// Commits transactions of these sizes, all with one commit_ts, and waits for the watermark.
     pub(crate) fn commit(&mut self, commit_ts: CommitTs, sizes: &[usize]) {
-        let (store, after) = (self.store().clone(), self.store().watermark());
+        let store = self.store().clone();
+        let after = self.store().watermark();
         let start_ts = |index: usize| StartTs::new(commit_ts.raw() - 1 - index as u64);
         for (index, size) in sizes.iter().enumerate() {
             let payload = vec![commit_ts.ts().physical() as u8 ^ index as u8; *size].into();
-            let (start_ts, schema_version) = (start_ts(index), SchemaVersion(1));
+            let start_ts = start_ts(index);
+            let schema_version = SchemaVersion(1);
             store
                 .write(Write::Prewrite(Prewrite {
                     start_ts,
@@ -110,7 +115,8 @@ impl Pump {
 /// Reads a range, and checks the positions that the scan reports.
 pub(crate) fn read(history: &History, range: Range) -> Result<Vec<Fragment>, Error> {
     let mut scan = history.snapshot().scan(range, None, false);
-    let (mut fragments, mut position) = (Vec::new(), range.after);
+    let mut fragments = Vec::new();
+    let mut position = range.after;
     loop {
         let batch = scan.next_batch(5000)?;
         assert!(batch.complete_through >= position);

@@ -14,7 +14,8 @@ fn every_range_has_what_was_written() {
     let seed =
         std::env::var("BINLOG_SEED").ok().and_then(|text| text.parse().ok()).unwrap_or_else(rand::random);
     println!("to repeat: BINLOG_SEED={seed}");
-    let (mut rng, mut pump) = (SmallRng::seed_from_u64(seed), Pump::start());
+    let mut rng = SmallRng::seed_from_u64(seed);
+    let mut pump = Pump::start();
     let mut archiver = None;
     for number in 1..=30 {
         let sizes: Vec<usize> =
@@ -110,7 +111,8 @@ fn expired_segments_are_purged_and_deleted() {
     // Left are the last manifest of the second day, the one that was replaced less than an hour ago, and the newest two.
     assert_eq!(["sst", "json", "gz"].map(|kind| pump.objects(kind).len()), [4, 4, 2]);
     let safe_point = CommitTs::new(hour(25).raw() + 1);
-    let (alone, kept) = (pump.archive_alone().unwrap(), Range { after: safe_point, ..ALL });
+    let alone = pump.archive_alone().unwrap();
+    let kept = Range { after: safe_point, ..ALL };
     assert_eq!(read(&alone, ALL), Err(binlog_storage::Error::Purged { safe_point }.into()));
     assert!(read(&alone, kept).unwrap() == pump.written(kept) && alone.snapshot().gaps().is_empty());
 }

@@ -184,7 +184,8 @@ impl RandomLog {
 
     /// Runs a DDL. `table_id` is the id before it.
     fn run_ddl(&mut self, job_type: u8, table_id: TableId, table: &Table) {
-        let (id, finished_ts) = (self.id(), self.ts().raw());
+        let id = self.id();
+        let finished_ts = self.ts().raw();
         let job = JobSpec {
             id,
             job_type,
@@ -250,7 +251,8 @@ impl RandomLog {
             }
             _ => {
                 let offset = table.columns.len();
-                let (id, name) = (offset as i64 + 1, format!("added{offset}"));
+                let id = offset as i64 + 1;
+                let name = format!("added{offset}");
                 table.columns.push(Column {
                     id,
                     name,

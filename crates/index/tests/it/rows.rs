@@ -37,7 +37,8 @@ fn scans_with_the_index_find_every_change() {
     let mut rng = SmallRng::seed_from_u64(seed);
     let all = Range { after: CommitTs::ZERO, through: CommitTs::MAX };
     let everything = read(&log, all, None);
-    let (mut read_bytes, mut skipped_bytes) = (0, 0);
+    let mut read_bytes = 0;
+    let mut skipped_bytes = 0;
     for round in 0..150 {
         let wanted = everything.transactions.choose(&mut rng).unwrap().changes.choose(&mut rng).unwrap();
         // Start anywhere: also between the moment when a schema is used and the binlog of its DDL.

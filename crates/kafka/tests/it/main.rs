@@ -34,7 +34,8 @@ fn send(producer: &mut Producer, sizes: &[usize]) -> Vec<Vec<u8>> {
 #[tokio::test]
 async fn messages_arrive_once_in_order_and_without_a_hole() {
     let authority = Authority::new("kafka test").unwrap();
-    let (topic_limit, request_limit) = (TOPIC_LIMIT.to_string(), REQUEST_LIMIT.to_string());
+    let topic_limit = TOPIC_LIMIT.to_string();
+    let request_limit = REQUEST_LIMIT.to_string();
     let limits = [("message.max.bytes", &*topic_limit), ("socket.request.max.bytes", &*request_limit)];
     let mut broker = KafkaBroker::start_secure(&authority, &limits).unwrap();
     no_message_follows_a_refused_one(&broker).await;

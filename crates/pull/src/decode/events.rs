@@ -77,7 +77,8 @@ impl EventStream {
         if let Some(wants_table) = filter.wants_table.take() {
             interpreter.set_table_filter(wants_table);
         }
-        let (skipped_commits, highest_commit_ts) = (options.skipped_commits.clone(), options.after);
+        let skipped_commits = options.skipped_commits.clone();
+        let highest_commit_ts = options.after;
         let through = options.through;
         let event_budget = ByteBudget::new(options.memory_budget / 4 * 3);
         let options = StreamOptions { memory_budget: options.memory_budget / 4, ..options };
@@ -119,7 +120,8 @@ impl EventStream {
     pub async fn next(&mut self) -> Result<EventBatch, Error> {
         loop {
             if let Some(decoded_batch) = &mut self.decoded_batch {
-                let (permit, bytes) = (&mut decoded_batch.event_permit, decoded_batch.memory_bytes);
+                let permit = &mut decoded_batch.event_permit;
+                let bytes = decoded_batch.memory_bytes;
                 if !self.event_budget.try_reserve(permit, bytes) {
                     *self.status.other_wait.lock() =
                         "the destination, which has not applied the events in memory yet".to_owned();
@@ -181,8 +183,9 @@ impl EventStream {
             {
                 self.before_early_ddl = None;
             } else if batch.complete_through > before {
-                (batch.complete_through, batch.schema_version, batch.has_events_above) =
-                    (before, schema_version, true);
+                batch.complete_through = before;
+                batch.schema_version = schema_version;
+                batch.has_events_above = true;
             }
         }
         batch.remarks.append(self.interpreter.take_remarks());

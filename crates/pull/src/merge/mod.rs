@@ -51,7 +51,8 @@ impl Merge {
     pub fn add_member(&mut self, id: &NodeId) -> RecordId {
         let returned_through = self.returned_through;
         let member = self.members.entry(id.clone()).or_insert_with(|| MemberQueue::new(returned_through));
-        (member.is_live, member.is_replica) = (true, false);
+        member.is_live = true;
+        member.is_replica = false;
         member.received_through
     }
 
@@ -81,7 +82,8 @@ impl Merge {
                 continue;
             }
             if record_id <= self.returned_through {
-                let (commit_ts, returned_through) = (record_id.commit_ts, self.returned_through.commit_ts);
+                let commit_ts = record_id.commit_ts;
+                let returned_through = self.returned_through.commit_ts;
                 return Err(Error::LateRecord { pump: id.clone(), commit_ts, returned_through });
             }
             if record_id <= member.received_through {

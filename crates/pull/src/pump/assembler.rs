@@ -28,7 +28,8 @@ impl Assembler {
     /// # Errors
     /// A text that says how the fragment breaks the protocol.
     pub(crate) fn add(&mut self, fragment: Fragment, previous: RecordId) -> Result<Option<Record>, String> {
-        let (start_ts, commit_ts) = (StartTs::new(fragment.start_ts), CommitTs::new(fragment.commit_ts));
+        let start_ts = StartTs::new(fragment.start_ts);
+        let commit_ts = CommitTs::new(fragment.commit_ts);
         let sequence = fragment.sequence;
         let mut partial = match self.partial.take() {
             None => {
@@ -46,7 +47,8 @@ impl Assembler {
                 if start_ts.ts() > commit_ts.ts() || start_ts.ts() == Ts::ZERO {
                     return Err(format!("start_ts {start_ts} is invalid for commit_ts {commit_ts}"));
                 }
-                let (schema_version, extra) = (SchemaVersion(fragment.schema_version), fragment.extra);
+                let schema_version = SchemaVersion(fragment.schema_version);
+                let extra = fragment.extra;
                 PartialRecord {
                     start_ts,
                     commit_ts,

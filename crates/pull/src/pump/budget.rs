@@ -120,7 +120,8 @@ mod tests {
     #[tokio::test]
     async fn an_oversized_record_passes_alone() {
         let budget = ByteBudget::new(100);
-        let (mut small, mut large) = (Permit::default(), Permit::default());
+        let mut small = Permit::default();
+        let mut large = Permit::default();
         assert!(budget.try_reserve(&mut small, 60));
         assert!(budget.try_reserve(&mut large, 40));
         assert!(!budget.try_reserve(&mut large, 400), "somebody else is in flight");
@@ -135,8 +136,10 @@ mod tests {
 
     #[test]
     fn disk_space_is_given_back_with_the_memory() {
-        let (memory, disk) = (ByteBudget::new(100), ByteBudget::new(1000));
-        let (mut permit, mut aside) = (Permit::default(), Permit::default());
+        let memory = ByteBudget::new(100);
+        let disk = ByteBudget::new(1000);
+        let mut permit = Permit::default();
+        let mut aside = Permit::default();
         assert!(memory.try_reserve(&mut permit, 90) && disk.try_reserve(&mut aside, 10));
         aside.raise_to(1500);
         permit.shrink_to(5);

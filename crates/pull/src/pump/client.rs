@@ -187,7 +187,8 @@ impl PumpClient {
         let uuid: [u8; 16] = reply.store_uuid[..]
             .try_into()
             .map_err(|_| wrong_store(format!("its store uuid {uuid_text} is not 16 bytes long")))?;
-        let (uuid, watermark) = (StoreUuid(uuid), CommitTs::new(reply.watermark));
+        let uuid = StoreUuid(uuid);
+        let watermark = CommitTs::new(reply.watermark);
         let mut last_seen = self.last_seen.lock();
         last_seen.cluster = ClusterId(reply.cluster_id);
         if let Some(previous) = last_seen.store {

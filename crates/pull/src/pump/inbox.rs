@@ -83,7 +83,8 @@ impl Inbox {
         {
             return Err(error);
         }
-        let (records, gaps) = (std::mem::take(&mut state.records), std::mem::take(&mut state.gaps));
+        let records = std::mem::take(&mut state.records);
+        let gaps = std::mem::take(&mut state.gaps);
         Ok(Received { records, gaps, through: state.received_through })
     }
 

@@ -49,7 +49,8 @@ enum ReceiveEnd {
 
 /// Reads over one connection, until the end of the range or an error.
 pub(crate) async fn pull(receiver: &Receiver, options: &PumpOptions) -> Result<(), Error> {
-    let (pump, host) = (receiver.pump_id(), &receiver.inbox.member.host);
+    let pump = receiver.pump_id();
+    let host = &receiver.inbox.member.host;
     let client = PumpClient::connect_original(pump, host, options.cluster, &options.connect).await?;
     tracing::info!(after = %receiver.inbox.position(), "reading from an original pump, which does not report purged binlogs: make sure that it still has all binlogs after this position");
     // Without a spool directory, large transactions stay in memory until they are applied, which may depend on other pumps. Waiting for
@@ -61,7 +62,8 @@ pub(crate) async fn pull(receiver: &Receiver, options: &PumpOptions) -> Result<(
             ReceiveEnd::TooLarge => {
                 // Reserve the budget before taking the semaphore, to avoid a deadlock: the merge frees the budget, but it may be waiting
                 // for a pump that needs the semaphore.
-                let (mut permit, mut disk_permit) = (Permit::default(), Permit::default());
+                let mut permit = Permit::default();
+                let mut disk_permit = Permit::default();
                 receiver.reserve_memory(&mut permit, RECORD_OVERHEAD).await;
                 receiver.reserve_disk(&mut disk_permit, LARGE_PAYLOAD_BYTES).await;
                 receiver.inbox.set_status(
@@ -105,7 +107,8 @@ async fn receive(
         let response = match stream.message().await {
             Ok(Some(response)) => response,
             Ok(None) => {
-                let (pump, host) = (receiver.pump_id().clone(), client.host.clone());
+                let pump = receiver.pump_id().clone();
+                let host = client.host.clone();
                 return Err(Error::ClosedTooEarly { pump, host });
             }
             Err(status) if max_message_bytes < usize::MAX && is_too_large(&status) => {

@@ -33,7 +33,8 @@ pub(crate) struct PullTaskHandle {
 impl PullTaskHandle {
     /// Pulls from a running pump.
     pub(crate) fn spawn_pull(receiver: Receiver, options: PumpOptions) -> Self {
-        let (inbox, memory_budget) = (Arc::clone(&receiver.inbox), Arc::clone(&receiver.memory_budget));
+        let inbox = Arc::clone(&receiver.inbox);
+        let memory_budget = Arc::clone(&receiver.memory_budget);
         let span = tracing::info_span!("pull", pump = %inbox.member.id);
         let pull_task = PullTask { receiver, options, accepted_gaps: Mutex::default() };
         let task = tokio::spawn(pull_task.run().instrument(span));
@@ -42,7 +43,8 @@ impl PullTaskHandle {
 
     /// Receives records from a source that is not a running pump.
     pub(crate) fn spawn_feed(receiver: Receiver, feed: Feed) -> Self {
-        let (inbox, memory_budget) = (Arc::clone(&receiver.inbox), Arc::clone(&receiver.memory_budget));
+        let inbox = Arc::clone(&receiver.inbox);
+        let memory_budget = Arc::clone(&receiver.memory_budget);
         let task = tokio::spawn(async move {
             let _notice = PanicNotice(Arc::clone(&receiver.inbox));
             receiver.inbox.set_status("reading its directory", true);
@@ -146,7 +148,8 @@ impl PullTask {
     /// Pulls over one connection, up to the end of the range.
     async fn pull_once(&self) -> Result<(), Error> {
         let PumpOptions { connect, reader_state, cluster, .. } = &self.options;
-        let (pump_id, host) = (self.pump_id(), &self.inbox().member.host);
+        let pump_id = self.pump_id();
+        let host = &self.inbox().member.host;
         let client = PumpClient::connect_with(pump_id, host, *cluster, connect).await?;
         let last_seen = self.inbox().last_seen_store().or_else(|| reader_state.last_seen_store(pump_id));
         if let Some(store) = last_seen {

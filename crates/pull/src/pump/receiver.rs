@@ -42,7 +42,8 @@ impl Receiver {
         let mut fragments = FragmentReceiver::new(self);
         loop {
             let Some(mut response) = feed.next().await? else {
-                let (pump, host) = (self.pump_id().clone(), self.inbox.member.host.clone());
+                let pump = self.pump_id().clone();
+                let host = self.inbox.member.host.clone();
                 return Err(Error::ClosedTooEarly { pump, host });
             };
             let complete_through = CommitTs::new(response.complete_through);
@@ -169,7 +170,8 @@ impl<'a> FragmentReceiver<'a> {
         self.receiver.reserve_memory(&mut self.permit, bytes).await;
         if !self.oversize_logged && self.permit.bytes() > self.receiver.memory_budget.limit() {
             self.oversize_logged = true;
-            let (budget_bytes, commit_ts) = (self.receiver.memory_budget.limit(), fragment.commit_ts);
+            let budget_bytes = self.receiver.memory_budget.limit();
+            let commit_ts = fragment.commit_ts;
             tracing::warn!(
                 commit_ts,
                 budget_bytes,

@@ -83,7 +83,8 @@ impl PumpClient {
         tables: Option<TableSelection>,
     ) -> Result<SchemaAnswer, Error> {
         let silence = if request.after_version < 0 { CALL_TIMEOUT } else { SILENCE };
-        let (patience, zero) = (silence + Duration::from_millis(request.wait_millis), CommitTs::ZERO);
+        let patience = silence + Duration::from_millis(request.wait_millis);
+        let zero = CommitTs::ZERO;
         let selects = tables.is_some() && self.hello().await?.features.iter().any(|name| name == "tables");
         let mut responses = if selects {
             let mut client = TablesClient::new(self.channel.clone()).max_decoding_message_size(usize::MAX);
@@ -100,7 +101,8 @@ impl PumpClient {
         while let Some(response) =
             self.call_with_timeout(patience, zero, responses.try_next().map_ok(tonic::Response::new)).await?
         {
-            let ((objects, complete), schema) = (&mut answer.history, response.schema.unwrap_or_default());
+            let (objects, complete) = &mut answer.history;
+            let schema = response.schema.unwrap_or_default();
             objects.extend(schema.objects.into_iter().chain(schema.steps).map(pack));
             *complete = SchemaVersion(schema.complete_version).max(*complete);
             answer.omitted_tables.extend(response.omitted_tables);

@@ -38,7 +38,8 @@ type StoredPayload<'a> = (&'a Bytes, Option<&'a Arc<Spool>>);
 /// Whether two payloads are equal.
 pub(crate) fn same_payload(a: StoredPayload<'_>, b: StoredPayload<'_>) -> Result<bool> {
     let len = |(bytes, file): StoredPayload<'_>| file.map_or(bytes.len() as u64, |file| file.len());
-    let (payload_len, mut offset) = (len(a), 0);
+    let payload_len = len(a);
+    let mut offset = 0;
     if len(b) != payload_len {
         return Ok(false);
     }

@@ -88,7 +88,9 @@ impl SchemaFetcher {
         start: SchemaStart,
         fallback_source: Option<Arc<dyn SchemaSource>>,
     ) -> Self {
-        (self.connect, self.start, self.fallback_source) = (connect, start, fallback_source);
+        self.connect = connect;
+        self.start = start;
+        self.fallback_source = fallback_source;
         self
     }
 
@@ -179,7 +181,8 @@ impl SchemaFetcher {
                 .iter()
                 .map(|member| {
                     let client = self.clients.get(&member.host).cloned();
-                    let (connect, tables) = (&self.connect, self.only_tables.clone().filter(|_| is_first));
+                    let connect = &self.connect;
+                    let tables = self.only_tables.clone().filter(|_| is_first);
                     async move {
                         (member, ask_pump(cluster, member, client, connect, query, tables, max_wait).await)
                     }
@@ -188,7 +191,8 @@ impl SchemaFetcher {
         // A long history takes its time. Each call ends by itself if its pump falls silent.
         let started = Instant::now();
         let mut deadline = started + Duration::from_secs(24 * 3600);
-        let (mut omitted_tables, mut omitted_jobs) = (Vec::new(), Vec::new());
+        let mut omitted_tables = Vec::new();
+        let mut omitted_jobs = Vec::new();
         let needs_snapshot = is_first && self.members.iter().all(|member| member.is_replica);
         let wait_for_others = if needs_snapshot { OTHER_REPLICAS_TIMEOUT } else { OTHER_PUMPS_TIMEOUT };
         let mut answers: Vec<HistoryPart> = Vec::new();

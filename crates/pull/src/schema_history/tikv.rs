@@ -64,7 +64,8 @@ struct NeededObjects {
 impl NeededObjects {
     fn insert(&mut self, object: SchemaObject, start: SchemaStart) {
         let is_before_start = |o: &SchemaObject| precedes_start(o, start.version, start.ts);
-        let (key, version) = ((object.kind, object.id), object.schema_version);
+        let key = (object.kind, object.id);
+        let version = object.schema_version;
         if object.kind == ObjectKind::Job as i32 {
             // A job that was rolled back has no version. Keep it only if the reader asks for it, which it does when the DDL's binlog comes.
             let is_newer = version > self.delivered_through.0.max(0) && !is_before_start(&object);
@@ -312,7 +313,8 @@ mod tests {
 
     #[test]
     fn only_needed_schema_objects_are_kept() {
-        let (table, job) = (ObjectKind::Table, ObjectKind::Job);
+        let table = ObjectKind::Table;
+        let job = ObjectKind::Job;
         let objects: Vec<SchemaObject> = [(table, 1), (table, 3), (table, 5), (table, 9), (job, 3), (job, 9)]
             .into_iter()
             .map(|(kind, version)| object(kind, if kind == job { 50 + version } else { 10 }, version))

@@ -24,12 +24,15 @@ fn history(name: &str) -> Vec<SchemaObject> {
 
 /// Fake pumps that hold what the original's pumps answered; with the number of records and the last commit_ts.
 async fn pumps(name: &str, count: u8) -> (Vec<FakePump>, usize, u64) {
-    let (mut pumps, mut records, mut last) = (Vec::new(), 0, 0);
+    let mut pumps = Vec::new();
+    let mut records = 0;
+    let mut last = 0;
     for n in 0..count {
         let pump = FakePump::start(&format!("pump-{n}")).await;
         for payload in fixtures::pulled(name, n).unwrap() {
             let binlog = Binlog::decode(payload).unwrap();
-            let (start, commit) = (binlog.start_ts as u64, binlog.commit_ts as u64);
+            let start = binlog.start_ts as u64;
+            let commit = binlog.commit_ts as u64;
             let body = prewrite_body(&binlog).encode_to_vec();
             pump.state.lock().records.insert((commit, start), body.into());
             records += 1;
@@ -69,7 +72,10 @@ async fn every_record_of_a_capture_becomes_an_event_or_is_counted() {
     });
 
     let mut stream = open(&pumps, 0, last, Start::At(CommitTs::ZERO), TableFilter::default());
-    let (mut events, mut skipped, mut at, mut middle) = (0, 0, CommitTs::ZERO, None);
+    let mut events = 0;
+    let mut skipped = 0;
+    let mut at = CommitTs::ZERO;
+    let mut middle = None;
     loop {
         let batch = next(&mut stream).await;
         for event in &batch.events {
@@ -112,7 +118,8 @@ async fn what_the_filter_leaves_out_still_moves_the_stream() {
     let only = [("bank".to_owned(), "accounts".to_owned())];
     let filter = TableFilter::new(&[], &only, &[], &[]).unwrap();
     let mut stream = open(&pumps, 0, last, Start::At(CommitTs::ZERO), filter);
-    let (mut seen, mut skipped) = (0, 0);
+    let mut seen = 0;
+    let mut skipped = 0;
     loop {
         let batch = next(&mut stream).await;
         for event in &batch.events {

@@ -71,7 +71,8 @@ async fn pump(name: &str, fragment: usize) -> FakePump {
     {
         let mut state = pump.state.lock();
         state.fragment = fragment;
-        (state.schema, state.complete) = (schema(), 2);
+        state.schema = schema();
+        state.complete = 2;
         state.records =
             BTreeMap::from([((10, 9), body(0, 3)), ((20, 19), body(10_000, ROWS)), ((30, 29), body(3, 2))]);
     }
@@ -144,7 +145,8 @@ fn keys(batches: &[Got], commit_ts: u64) -> Vec<i64> {
 /// The large transaction of 20 in parts, and complete with the last of them.
 fn check(batches: &[Got]) {
     assert_eq!(keys(batches, 20), (10_000..10_000 + ROWS).collect::<Vec<_>>());
-    let (mut before, mut parts) = (0, 0);
+    let mut before = 0;
+    let mut parts = 0;
     for batch in batches {
         for txn in transactions(batch).filter(|txn| txn.commit_ts.raw() == 20) {
             assert_eq!(txn.chunk.before, before);
@@ -162,7 +164,8 @@ fn check(batches: &[Got]) {
 #[tokio::test]
 async fn a_large_transaction_comes_in_parts() {
     // Both pumps have it, in other pieces.
-    let (one, two) = (pump("one", 1 << 20).await, pump("two", 300_000).await);
+    let one = pump("one", 1 << 20).await;
+    let two = pump("two", 300_000).await;
     let members = vec![member(&one), member(&two)];
     let mut stream = open(aside(), members, EventFilter::new(Some));
     let batches = all(&mut stream).await;
@@ -182,7 +185,8 @@ async fn a_large_transaction_comes_in_parts() {
 
 #[tokio::test]
 async fn pumps_that_disagree_about_a_large_transaction_are_found_out() {
-    let (one, two) = (pump("one", 1 << 20).await, pump("two", 1 << 20).await);
+    let one = pump("one", 1 << 20).await;
+    let two = pump("two", 1 << 20).await;
     two.state.lock().edit(20, |payload| {
         let at = payload.len() - 100;
         payload[at] ^= 1;
@@ -243,7 +247,8 @@ async fn original(name: &str, records: Vec<(i64, Option<Bytes>)>) -> Member {
 async fn large_messages_of_original_pumps_are_put_aside() {
     // One that tells the schema; the large ones of the two others wait for one another in the merge.
     let ours = FakePump::start("ours").await;
-    (ours.state.lock().schema, ours.state.lock().complete) = (schema(), 2);
+    ours.state.lock().schema = schema();
+    ours.state.lock().complete = 2;
     ours.set_watermark(40);
     let one = vec![
         (10, Some(value(0, 3))),

@@ -13,7 +13,8 @@ async fn replica(name: &str, begins_after: u64, gap: Option<(u64, u64)>) -> Fake
     let pump = FakePump::start(name).await;
     {
         let mut state = pump.state.lock();
-        (state.captured_after, state.gap) = (Some(begins_after), gap);
+        state.captured_after = Some(begins_after);
+        state.gap = gap;
         let has =
             |at: &u64| *at > begins_after && gap.is_none_or(|(after, through)| *at <= after || *at > through);
         state.records = (10..=100).step_by(10).filter(has).map(|at| ((at, at - 1), "rows".into())).collect();
@@ -41,7 +42,8 @@ async fn read(after: u64, pumps: &[&FakePump]) -> Result<Vec<u64>, Error> {
 
 #[tokio::test]
 async fn each_replica_fills_the_gaps_of_the_others() {
-    let (first, second) = (replica("a", 5, Some((40, 70))).await, replica("b", 35, None).await);
+    let first = replica("a", 5, Some((40, 70))).await;
+    let second = replica("b", 35, None).await;
     second.set_watermark(80);
     let all: Vec<u64> = (10..=100).step_by(10).collect();
     assert_eq!(read(0, &[&first, &second]).await.unwrap(), all);
@@ -53,14 +55,16 @@ async fn each_replica_fills_the_gaps_of_the_others() {
 
 #[tokio::test]
 async fn a_gap_of_all_replicas_is_an_error_with_its_interval() {
-    let (first, second) = (replica("a", 5, Some((40, 70))).await, replica("b", 5, Some((55, 90))).await);
+    let first = replica("a", 5, Some((40, 70))).await;
+    let second = replica("b", 5, Some((55, 90))).await;
     let error = read(5, &[&first, &second]).await.unwrap_err();
     assert!(error.to_string().contains("-accept-gap=a:55-70"), "{error}");
 }
 
 #[tokio::test]
 async fn a_replica_that_is_down_stops_nobody() {
-    let (first, second) = (replica("a", 5, None).await, replica("b", 5, None).await);
+    let first = replica("a", 5, None).await;
+    let second = replica("b", 5, None).await;
     first.down().await;
     assert_eq!(read(80, &[&first, &second]).await.unwrap(), [90, 100]);
 }

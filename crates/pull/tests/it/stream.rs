@@ -52,7 +52,8 @@ async fn stop(stream: &mut MergedStream) -> Error {
 
 #[tokio::test]
 async fn a_range_of_two_pumps_comes_in_order() {
-    let (a, b) = (FakePump::start("a").await, FakePump::start("b").await);
+    let a = FakePump::start("a").await;
+    let b = FakePump::start("b").await;
     a.state.lock().fragment = 5;
     a.add([10, 30, 50, 70]);
     b.add([20, 30, 60]);
@@ -75,7 +76,8 @@ async fn a_range_of_two_pumps_comes_in_order() {
 /// What lies before an unfinished record is complete, and the merge goes on with it; the record itself comes once, and whole.
 #[tokio::test]
 async fn a_connection_may_break_within_a_record() {
-    let (a, b) = (FakePump::start("a").await, FakePump::start("b").await);
+    let a = FakePump::start("a").await;
+    let b = FakePump::start("b").await;
     a.state.lock().fragment = 5;
     a.state.lock().break_at = Some((50, 49, 2));
     a.add([10, 50, 70]);
@@ -92,10 +94,13 @@ async fn a_connection_may_break_within_a_record() {
 async fn a_connection_may_break_between_records_of_one_commit_ts() {
     let starts = [41, 43, 45, 47];
     for (start, fragment) in starts.into_iter().flat_map(|start| [(start, 0), (start, 1)]) {
-        let (a, b) = (FakePump::start("a").await, FakePump::start("b").await);
+        let a = FakePump::start("a").await;
+        let b = FakePump::start("b").await;
         {
-            let (mut a, mut b) = (a.state.lock(), b.state.lock());
-            (a.fragment, b.fragment) = (5, 5);
+            let mut a = a.state.lock();
+            let mut b = b.state.lock();
+            a.fragment = 5;
+            b.fragment = 5;
             // The third one is in both pumps.
             for (state, starts) in [(&mut a, &[41, 45, 47][..]), (&mut b, &[43, 45])] {
                 for start in starts {
@@ -142,7 +147,8 @@ async fn a_bounded_range_waits_for_the_watermark() {
 
 #[tokio::test]
 async fn following_survives_a_restart_of_the_pump() {
-    let (a, b) = (FakePump::start("a").await, FakePump::start("b").await);
+    let a = FakePump::start("a").await;
+    let b = FakePump::start("b").await;
     a.add((1..50).map(|n| n * 10));
     a.set_watermark(300);
     b.set_watermark(10_000);
@@ -289,7 +295,8 @@ async fn a_restarted_pump_may_stay_below_its_earlier_watermark() {
 
 #[tokio::test]
 async fn a_silent_pump_is_asked_again_for_the_schema() {
-    let (a, silent) = (FakePump::start("a").await, std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+    let a = FakePump::start("a").await;
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let member = Member { host: silent.local_addr().unwrap().to_string(), ..member(&a) };
     let mut fetcher = SchemaFetcher::new(options(0, None).cluster, vec![member]);
     let error = fetcher.versions(SchemaVersion(-1), SchemaVersion(1), Duration::ZERO).await.unwrap_err();
@@ -313,7 +320,8 @@ async fn purged_ranges_and_foreign_clusters_are_typed_stops() {
 
 #[tokio::test]
 async fn members_come_go_and_move() {
-    let (a, b) = (FakePump::start("a").await, FakePump::start("b").await);
+    let a = FakePump::start("a").await;
+    let b = FakePump::start("b").await;
     a.add([10, 20, 30]);
     a.set_watermark(35);
     let mut stream = MergedStream::new(options(0, None), vec![member(&a)]);

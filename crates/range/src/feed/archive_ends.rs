@@ -44,7 +44,8 @@ pub(super) fn find_end(
     others: &OtherPumps,
 ) -> Option<End> {
     let store = archive.store();
-    let (id, watermark) = (store.node_id(), store.watermark());
+    let id = store.node_id();
+    let watermark = store.watermark();
     // A replica has all records, so it is never complete after its end.
     if store.captured_after().is_some() || others.registered.iter().any(|node| archive.is_store_of(node)) {
         return None;

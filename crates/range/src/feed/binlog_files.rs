@@ -33,7 +33,8 @@ impl BinlogFiles {
         let after = archive.files().iter().rev().find_map(|f| f.first).unwrap_or_default();
         let mut records = archive.records(Range { after, through: CommitTs::MAX });
         while if allow_corrupt { records.next_intact()? } else { records.next()? }.is_some() {}
-        let (last_commit_ts, has_details) = (records.complete_through(), records.last_has_details());
+        let last_commit_ts = records.complete_through();
+        let has_details = records.last_has_details();
         Ok(BinlogFiles { archive, decoding, allow_corrupt, last_commit_ts, has_details })
     }
 

@@ -160,7 +160,8 @@ impl FileReader {
             );
             return Err(Error::NoDefinition { commit_ts, why });
         }
-        let (mut schema, mut decoder) = (TextSchema::default(), Decoder::as_written());
+        let mut schema = TextSchema::default();
+        let mut decoder = Decoder::as_written();
         let earlier = Range { after: CommitTs::ZERO, through: commit_ts.ts().prev().into() };
         let mut records = self.archive.records(earlier);
         while let Some(part) = if self.allow_corrupt { records.next_intact()? } else { records.next()? } {

@@ -38,8 +38,9 @@ impl Files {
     /// # Errors
     /// When there is no file, or the last one is corrupt, unless the settings allow gaps.
     pub async fn open(dir: &Path, decoding: FileDecoding, settings: &RangeSettings) -> Result<Self, Error> {
-        let (dir, spool_dir, allow_corrupt) =
-            (dir.to_owned(), settings.spool_dir.clone(), settings.allow_gaps);
+        let dir = dir.to_owned();
+        let spool_dir = settings.spool_dir.clone();
+        let allow_corrupt = settings.allow_gaps;
         let open = move || {
             if OpenLog::is_in(&dir) {
                 return Ok(Kind::Relay(RelayLog { log: OpenLog::open(&dir)?, decoding }));
@@ -137,7 +138,8 @@ impl Files {
 
     /// Starts a thread that reads and decodes the range.
     pub(super) fn open_reader(&self, range: Range, filter: TableFilter) -> RangeReader {
-        let (kind, (sender, receiver)) = (self.0.clone(), mpsc::channel(MAX_QUEUED_BATCHES));
+        let kind = self.0.clone();
+        let (sender, receiver) = mpsc::channel(MAX_QUEUED_BATCHES);
         spawn_blocking(move || match kind {
             Kind::Binlogs(files) => {
                 let mut reader = files.reader(range, filter);

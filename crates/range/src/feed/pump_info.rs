@@ -96,7 +96,8 @@ pub(super) async fn read_registry(cluster: &ClusterAccess, stores: &Stores) -> R
     } else {
         EmbeddedCluster::open(&cluster.cluster_dir)?.registry()
     };
-    let (mut nodes, mut offline) = (Vec::new(), Vec::new());
+    let mut nodes = Vec::new();
+    let mut offline = Vec::new();
     let listing = registry.listing(NodeKind::Pump).await?;
     if let Some((key, why)) = listing.invalid_entries.first() {
         // The entry may be that of a pump with binlogs of the range.
@@ -144,7 +145,8 @@ pub(super) async fn ask_pumps(
     hosts: Vec<String>,
     connect: &ConnectOptions,
 ) -> (Vec<(String, Answer)>, Vec<UnreachablePump>) {
-    let (mut answers, mut unreachable) = (Vec::with_capacity(hosts.len()), Vec::new());
+    let mut answers = Vec::with_capacity(hosts.len());
+    let mut unreachable = Vec::new();
     for host in hosts {
         match ask_pump(&host, connect).await {
             Ok(answer) => answers.push((host, answer)),
@@ -210,7 +212,8 @@ async fn begins_after(
         return Ok(CommitTs::new(after));
     }
     let registered = CommitTs::new(hello.registration_ts);
-    let (after, through) = (CommitTs::new(hello.safe_point), registered.min(CommitTs::new(hello.watermark)));
+    let after = CommitTs::new(hello.safe_point);
+    let through = registered.min(CommitTs::new(hello.watermark));
     if after >= through {
         return Ok(registered);
     }

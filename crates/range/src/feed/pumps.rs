@@ -165,7 +165,8 @@ impl Pumps {
         mut selection: Selection,
     ) -> Result<RangeReader, Error> {
         let needed_tables = self.check_captured(&selection.tables, range)?;
-        let (mut members, mut reads_stores) = (self.members(), true);
+        let mut members = self.members();
+        let mut reads_stores = true;
         let has_all = |pump: &&PumpInfo| {
             let after = if range.after == CommitTs::ZERO { self.begins_after() } else { range.after };
             pump.as_replica().is_some_and(|replica| replica.has_all(Range { after, ..range }))
@@ -227,7 +228,8 @@ impl Pumps {
         let is_running = |id: &NodeId| self.running.iter().any(|pump| pump.member.id == *id);
         let is_offline = |id: &NodeId| self.offline.iter().any(|(pump, _)| pump == id);
         let (stored, in_stores) = self.stores.completeness(range, |id| is_running(id) || is_offline(id));
-        let (mut after, mut missing_binlogs) = (stored.after, Vec::new());
+        let mut after = stored.after;
+        let mut missing_binlogs = Vec::new();
         for pump in &self.running {
             let holder = format!("pump {}", pump.member.id);
             if let Some(purged) = find_purged(&holder, range, pump.safe_point) {

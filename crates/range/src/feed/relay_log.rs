@@ -55,7 +55,8 @@ impl RelayLog {
 
     fn missing(&self, part: Range, requested: Range, reason: &str) -> MissingBinlogs {
         let covered = self.log.range();
-        let (from, to) = (local_time(covered.after.ts()), local_time(covered.through.ts()));
+        let from = local_time(covered.after.ts());
+        let to = local_time(covered.through.ts());
         MissingBinlogs {
             gap: SourceGap { holder: self.name(), gap: Gap::new(part, reason.to_owned()) },
             error: Error::RelayLogTooShort {
@@ -143,7 +144,8 @@ pub(super) struct RelayReader {
 impl RelayReader {
     pub(super) fn next_message(&mut self) -> Result<ReaderMessage, Error> {
         let mut result = ReaderMessage::default();
-        let (batch, mut bytes) = (&mut result.batch, 0);
+        let batch = &mut result.batch;
+        let mut bytes = 0;
         while bytes < BATCH_BYTES {
             let message = self.reader.next_message()?;
             let Some(message) = message.filter(|message| message.commit_ts as u64 <= self.through.raw())

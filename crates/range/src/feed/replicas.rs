@@ -39,7 +39,8 @@ pub(super) fn completeness(replicas: &[Replica], range: Range) -> CompletenessCh
     let first = replicas.iter().min_by_key(|replica| replica.holding.range.after);
     let last = replicas.iter().max_by_key(|replica| replica.holding.range.through);
     let (Some(first), Some(last)) = (first, last) else { return (range, Vec::new()) };
-    let (begins_after, watermark) = (first.holding.range.after, last.holding.range.through);
+    let begins_after = first.holding.range.after;
+    let watermark = last.holding.range.through;
     let is_purged = first.safe_point >= begins_after;
     let mut missing = Vec::from_iter(match is_purged {
         true => find_purged(&first.holding.name, range, first.safe_point),
@@ -67,7 +68,8 @@ pub(super) fn completeness(replicas: &[Replica], range: Range) -> CompletenessCh
 /// The parts of `range` that are in none of `others`.
 fn without(range: Range, mut others: Vec<Range>) -> Vec<Range> {
     Range::join(&mut others);
-    let (mut parts, mut after) = (Vec::new(), range.after);
+    let mut parts = Vec::new();
+    let mut after = range.after;
     for other in others {
         parts.push(Range { after, through: other.after.min(range.through) });
         after = after.max(other.through);

@@ -100,7 +100,8 @@ impl StoreDir {
     }
 
     pub(super) fn of_archive(archive: Archive, temp_dir: &Path) -> Result<Self, Error> {
-        let (path, peers) = (archive.url().without_options().into(), archive.peers());
+        let path = archive.url().without_options().into();
+        let peers = archive.peers();
         Self::new(path, archive.open(temp_dir)?, peers, None)
     }
 
@@ -153,7 +154,8 @@ impl StoreDir {
     }
 
     pub(super) fn name(&self) -> String {
-        let (pump, kind) = (self.store().node_id(), if self.is_archive() { "archive" } else { "store" });
+        let pump = self.store().node_id();
+        let kind = if self.is_archive() { "archive" } else { "store" };
         if pump.as_str() == tikv::NODE_NAME {
             return "TiKV".to_owned();
         }
@@ -166,7 +168,8 @@ impl StoreDir {
 
     /// What the store and its archive have.
     pub(super) fn holding(&self) -> Holding {
-        let (snapshot, watermark) = (self.history.snapshot(), self.store().watermark());
+        let snapshot = self.history.snapshot();
+        let watermark = self.store().watermark();
         let through = self.end.map_or(watermark, |end| end.newest);
         let lost = self.end.map(|end| Range { after: watermark, through: end.stopped_at });
         let lost = lost
@@ -178,7 +181,8 @@ impl StoreDir {
 
     /// If the store has captured records: all ranges of which it lacks records.
     pub(super) fn replica_gaps(&self) -> Option<Vec<Gap>> {
-        let (store, snapshot) = (self.store(), self.history.snapshot());
+        let store = self.store();
+        let snapshot = self.history.snapshot();
         let before =
             Range { after: CommitTs::ZERO, through: store.captured_after()?.max(snapshot.safe_point()) };
         let later = Range { after: store.watermark(), through: CommitTs::MAX };
@@ -209,7 +213,8 @@ impl StoreDir {
         let through = range.through.min(self.store().watermark());
         // Another replica may have the purged records.
         let kept_after = self.store().captured_after().map_or(CommitTs::ZERO, |_| snapshot.safe_point());
-        let (mut after, through) = (range.after.min(through).max(kept_after), through.max(kept_after));
+        let mut after = range.after.min(through).max(kept_after);
+        let through = through.max(kept_after);
         let mut scan = snapshot.scan(Range { after, through }, selection, false);
         loop {
             let batch = next_batch(&mut scan, out).map_err(|error| self.pull_error(after, error))?;

@@ -93,7 +93,8 @@ impl Stores {
     fn add(&mut self, dir: StoreDir) -> Result<(), Error> {
         let ours = dir.store().cluster_id();
         let why = if let Some(first) = self.dirs.first().filter(|first| first.store().cluster_id() != ours) {
-            let (path, theirs) = (first.path.display(), first.store().cluster_id());
+            let path = first.path.display();
+            let theirs = first.store().cluster_id();
             format!("it belongs to cluster {ours}, but {path} to cluster {theirs}")
         } else if let Some(duplicate) =
             self.dirs.iter().find(|other| other.store().uuid() == dir.store().uuid())
@@ -194,7 +195,8 @@ impl Stores {
             });
         }
         for (dir, Holding { name: holder, gaps, .. }) in self.dirs.iter().zip(self.holdings()) {
-            let (safe_point, watermark) = (dir.history.safe_point(), dir.store().watermark());
+            let safe_point = dir.history.safe_point();
+            let watermark = dir.store().watermark();
             if let Some(purged) = find_purged(&holder, range, safe_point) {
                 after = after.max(safe_point);
                 missing_binlogs.push(purged);

@@ -57,7 +57,9 @@ pub(super) async fn capture_range(settings: &RangeSettings) -> Result<TempDir, E
     let directory = binlog_disk::private_temp_dir(&settings.spool_dir, "binlog-").map_err(|source| {
         capture_error(binlog_capture::Error::TemporaryFile { directory: settings.spool_dir.clone(), source })
     })?;
-    let (runtime, settings, path) = (Handle::current(), settings.clone(), directory.path().to_owned());
+    let runtime = Handle::current();
+    let settings = settings.clone();
+    let path = directory.path().to_owned();
     // The capture blocks its thread. It ends when the caller stops waiting for it.
     let (_waiting, given_up) = tokio::sync::oneshot::channel::<()>();
     let captured = tokio::task::spawn_blocking(move || {

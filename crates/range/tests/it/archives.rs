@@ -86,7 +86,7 @@ async fn a_pump_that_was_lost_before_its_first_binlog_was_archived_ends_the_rang
     archive(&server, "old", 0..30);
     archive(&server, "new", 5..5);
     let mut settings = settings_through(&[], CommitTs::new(ts(30, 0)));
-    (settings.source, settings.bounds.after) =
-        (Source::stores(vec![server.url("").into()]), CommitTs::new(ts(20, 0)));
+    settings.source = Source::stores(vec![server.url("").into()]);
+    settings.bounds.after = CommitTs::new(ts(20, 0));
     assert!(matches!(CheckedRange::open(&settings).await, Err(Error::EndsAboveWatermark { .. })));
 }

@@ -27,7 +27,8 @@ fn transactions(pump: u64) -> Vec<Insert> {
 
 /// Reads to the end. Returns the numbers of transactions and rows, whether read or counted.
 pub(crate) async fn count(reader: &mut RangeReader) -> (u64, u64) {
-    let (mut transactions, mut rows) = (0, 0);
+    let mut transactions = 0;
+    let mut rows = 0;
     loop {
         let batch = reader.next().await.unwrap();
         for event in &batch.events {

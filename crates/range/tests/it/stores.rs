@@ -101,7 +101,8 @@ pub(crate) fn store_through(pump: &str, transactions: &[Insert], end: CommitTs) 
         store.write(Write::Prewrite(prewrite)).unwrap();
     }
     for insert in transactions {
-        let (start_ts, commit_ts) = (StartTs::new(insert.start_ts), CommitTs::new(insert.commit_ts));
+        let start_ts = StartTs::new(insert.start_ts);
+        let commit_ts = CommitTs::new(insert.commit_ts);
         let extra = encode_extra(insert.has_commit.then_some(b"key"));
         store.write(Write::Commit(Commit { start_ts, commit_ts, extra })).unwrap();
     }
@@ -186,14 +187,16 @@ async fn transactions_with_one_commit_ts_all_come_in_order_of_start_ts() {
     // Each pump has some of them, and both have (20, 7).
     let [a, b, c, d, e] = all(0);
     let [_, _, twin, _, _] = all(0);
-    let (first, second) = (store("pump-1", &[a, c, e]), store("pump-2", &[b, twin, d]));
+    let first = store("pump-1", &[a, c, e]);
+    let second = store("pump-2", &[b, twin, d]);
     assert_eq!(identities(&read(&[&first, &second]).await), expected);
 }
 
 /// A pump that lost its store starts again with an empty one, and keeps its name.
 #[tokio::test]
 async fn two_stores_of_one_pump_are_both_read() {
-    let (old, new) = (store("pump-1", &[insert(5, 10, 0, 2)]), store("pump-1", &[insert(6, 20, 2, 1)]));
+    let old = store("pump-1", &[insert(5, 10, 0, 2)]);
+    let new = store("pump-1", &[insert(6, 20, 2, 1)]);
     let read = read(&[&old, &new]).await;
     assert_eq!(read.iter().flat_map(ids).collect::<Vec<_>>(), [0, 1, 2]);
 }

@@ -73,7 +73,8 @@ async fn start_of_drop(range: &RangeSettings, table: &str, commit_ts: CommitTs) 
     const MAX_JOBS: u32 = 256;
     let (database, table) = split_name(table);
     let selected = TableFilter::new(&[], &[(database, table.to_owned())], &[], &[]).ok()?;
-    let (tikv, (start, end)) = (TikvClient::new(range.cluster.pd().await.ok()?), running_jobs_range());
+    let tikv = TikvClient::new(range.cluster.pd().await.ok()?);
+    let (start, end) = running_jobs_range();
     let rows = tikv.scan(&start, &end, MAX_JOBS, commit_ts.ts().prev()).await.ok()?;
     let mut jobs = rows.iter().filter_map(|row| JobStep::of_row(&row.value).ok());
     jobs.find(|job| job.hides_data_of(&selected)).map(|job| job.start_ts().into())

@@ -68,7 +68,8 @@ pub async fn backup(
 }
 
 async fn write_backup(settings: &BackupSettings, clock: &ClockHandle) -> Result<BackupReport, Error> {
-    let (started, started_millis) = (Instant::now(), clock.unix_millis());
+    let started = Instant::now();
+    let started_millis = clock.unix_millis();
     BackupDirectory::check_name(&settings.directory)?;
     let mut reader = SnapshotReader::connect(&settings.live).await?;
     let cluster = &settings.range.cluster;

@@ -194,14 +194,16 @@ pub async fn look(settings: &LookSettings, context: &Context) -> Result<LookSumm
     if range.range.is_empty() {
         return Ok(LookSummary::default());
     }
-    let (format, path) = (settings.format, &settings.output_path);
+    let format = settings.format;
+    let path = &settings.output_path;
     let mut writer =
         change_output::open(format, path, Rows::Changes, range.range, &settings.range.spool_dir, context)?;
     let write = |events: Vec<Event>| {
         for event in events {
             match event {
                 Event::Ddl(ddl) => {
-                    let (commit_ts, time) = (ddl.commit_ts, local_time(ddl.commit_ts.ts()));
+                    let commit_ts = ddl.commit_ts;
+                    let time = local_time(ddl.commit_ts.ts());
                     writer.write_line(&format!("{time}  commit_ts {commit_ts}  DDL  {}", ddl.query))?;
                 }
                 Event::Transaction(txn) if format == ChangeFormat::Description => {
@@ -293,7 +295,8 @@ impl Search {
             let mut restart_after: Option<RecordId> = None;
             let mut wants_more = true;
             read_batches(part, &mut reader, "reading", context, |batch| {
-                let (mut selected, mut must_restart) = (Vec::new(), false);
+                let mut selected = Vec::new();
+                let mut must_restart = false;
                 for event in &batch.events {
                     let id = event_id(event);
                     if handled_through.is_some_and(|handled| id <= handled) {
@@ -376,7 +379,9 @@ fn without_changes(txn: &Transaction) -> Transaction {
 
 /// Writes two lines for each change: the row, and its values.
 fn describe_changes(txn: &Transaction, masks: &Masks) -> String {
-    let (time, commit_ts, start_ts) = (local_time(txn.commit_ts.ts()), txn.commit_ts, txn.start_ts);
+    let time = local_time(txn.commit_ts.ts());
+    let commit_ts = txn.commit_ts;
+    let start_ts = txn.start_ts;
     let describe = |change: &RowChange| {
         let row = change_text(change, masks);
         let values = values_text(change, masks);

@@ -49,7 +49,9 @@ impl Masks {
             let pattern = |name| NamePattern::new(name).map_err(|_| invalid(text));
             let column_name =
                 (!column.starts_with('~') && !text.contains(['*', '?'])).then(|| column.to_owned());
-            let (database, table, column) = (pattern(database)?, pattern(table)?, pattern(column)?);
+            let database = pattern(database)?;
+            let table = pattern(table)?;
+            let column = pattern(column)?;
             let mask = Mask { database, table, column, column_name };
             for (old, new) in renames.iter().filter_map(|pair| pair.split_once(':')) {
                 if mask.database.matches(old.trim()) {
@@ -230,7 +232,8 @@ mod tests {
             .build();
         let table = TableRef { schema: "shop".into(), table: Arc::new(table) };
         let row = |id| {
-            let (text, photo) = (Value::Text("anna@x".into()), Value::Bytes("anna".into()));
+            let text = Value::Text("anna@x".into());
+            let photo = Value::Bytes("anna".into());
             vec![Some(Value::Int(id)), Some(text), Some(Value::Int(98_765)), Some(photo)]
         };
         let changes = [

@@ -9,7 +9,8 @@ use crate::output::masks::Masks;
 pub(crate) fn key_text(key: Option<&[usize]>, table: &Table, row: &Row, masks: &Masks) -> String {
     let first_columns: Vec<usize> = (0..table.columns.len().min(4)).collect();
     let column_text = |index: &usize| {
-        let (column, value) = (table.columns.get(*index)?, row.get(*index)?.as_ref()?);
+        let column = table.columns.get(*index)?;
+        let value = row.get(*index)?.as_ref()?;
         if masks.hides(None, &table.name, &column.name) {
             return Some(format!("{} = {HIDDEN_VALUE}", column.name));
         }

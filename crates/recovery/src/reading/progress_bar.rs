@@ -50,7 +50,8 @@ impl ProgressBar {
             let _ = OBSERVER.try_with(|observer| observer.send_replace(fraction));
             return;
         };
-        let (rows, percent) = (counts.rows.total(), (fraction * 100.0) as u64);
+        let rows = counts.rows.total();
+        let percent = (fraction * 100.0) as u64;
         let rate = rows as f64 / shown.elapsed().as_secs_f64().max(0.001);
         let text = || format!("{rows} rows, {rate:.0}/s, at {}", local_time(position.ts()));
         if let Some(time_left) = shown.update((fraction * BAR_LENGTH as f64) as u64, text) {

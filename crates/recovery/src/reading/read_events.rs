@@ -57,7 +57,8 @@ pub(crate) async fn read_batches(
             counts.add(event);
             context.masks.warn_unknown_columns(event);
         }
-        let (skipped_count, is_last) = (batch.skipped_count, batch.is_last);
+        let skipped_count = batch.skipped_count;
+        let is_last = batch.is_last;
         if !each(batch)? {
             progress.finish();
             return Ok(counts.skipped);

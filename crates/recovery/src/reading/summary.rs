@@ -78,7 +78,8 @@ impl Summary {
 
     /// Returns the range as times and as TSOs.
     pub(crate) fn range_text(&self) -> String {
-        let (after, through) = (self.range.after, self.range.through);
+        let after = self.range.after;
+        let through = self.range.through;
         let from = if after.raw() == 0 { "the beginning".to_owned() } else { local_time(after.ts()) };
         let to = local_time(through.ts());
         format!("from {from} to {to} (commit_ts above {after}, up to {through})")
@@ -126,7 +127,8 @@ impl fmt::Display for Summary {
         writeln!(f, "read from {}", self.sources.join(", "))?;
         self.write_remarks(f)?;
         self.write_next(f)?;
-        let (counts, seconds) = (&self.counts, self.elapsed.as_secs_f64());
+        let counts = &self.counts;
+        let seconds = self.elapsed.as_secs_f64();
         write!(f, "{counts}, {} skipped, in {seconds:.1} s", counts.skipped)
     }
 }

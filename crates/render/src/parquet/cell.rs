@@ -71,7 +71,8 @@ fn integer(value: &Value) -> Option<i128> {
 /// Returns a decimal, multiplied by 10 to the power of `scale`. None: this would round, or need too many digits.
 fn unscaled(text: &str, scale: u8) -> Option<i128> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
-    let (fraction, scale) = (fraction.trim_end_matches('0'), usize::from(scale));
+    let fraction = fraction.trim_end_matches('0');
+    let scale = usize::from(scale);
     if fraction.len() > scale {
         return None;
     }

@@ -33,7 +33,8 @@ pub(crate) fn write(
     let properties =
         WriterProperties::builder().set_compression(Compression::ZSTD(ZstdLevel::default())).build();
     let mut file = SerializedFileWriter::new(out, Arc::new(schema), Arc::new(properties))?;
-    let (mut rows, mut bytes) = (Vec::new(), 0);
+    let mut rows = Vec::new();
+    let mut bytes = 0;
     for part in parts {
         let mut part = Reader::new(part.map_err(io::Error::other)?);
         bytes += part.rest().len();
@@ -84,7 +85,8 @@ fn write_column<T: DataType>(
     decode: impl Fn(Bytes) -> Option<T::T>,
 ) -> Result<(), ParquetError> {
     for batch in rows.chunks_mut(BATCH_ROWS) {
-        let (mut values, mut levels) = (Vec::with_capacity(batch.len()), Vec::with_capacity(batch.len()));
+        let mut values = Vec::with_capacity(batch.len());
+        let mut levels = Vec::with_capacity(batch.len());
         for row in batch {
             let cell = cell::read(row).map_err(|_| wrong_cell())?;
             // Parquet's definition level: 0 is NULL.

@@ -64,7 +64,8 @@ impl Kind {
         match self {
             Kind::Integer => column(PhysicalType::INT64, None),
             Kind::Decimal(scale) => {
-                let (precision, scale) = (DECIMAL_DIGITS.into(), scale.into());
+                let precision = DECIMAL_DIGITS.into();
+                let scale = scale.into();
                 column(PhysicalType::FIXED_LEN_BYTE_ARRAY, Some(LogicalType::decimal(scale, precision)))
                     .with_length(size_of::<i128>() as i32)
                     .with_precision(precision)

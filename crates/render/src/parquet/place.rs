@@ -67,7 +67,8 @@ impl Place {
 
     /// Returns the files in `folder` and in all folders below it.
     pub(crate) fn files(&self, folder: &str) -> Result<Vec<String>, Error> {
-        let (location, full_name) = (self.0.join(folder), |name: &str| format!("{folder}/{name}"));
+        let location = self.0.join(folder);
+        let full_name = |name: &str| format!("{folder}/{name}");
         if let Some(bucket) = location.bucket() {
             // One listing needs far fewer requests than one for each folder.
             return Ok(bucket.list()?.iter().map(|object| full_name(&object.name)).collect());
@@ -81,7 +82,8 @@ impl Place {
     }
 
     pub(crate) fn read(&self, name: &str) -> Result<Vec<u8>, Error> {
-        let (file, mut bytes) = (self.0.join(name), Vec::new());
+        let file = self.0.join(name);
+        let mut bytes = Vec::new();
         file.open()
             .and_then(|mut reader| reader.read_to_end(&mut bytes))
             .map_err(failed("read", file.path()))?;
@@ -135,7 +137,8 @@ fn create_file(
     name: &str,
     write: impl FnOnce(&mut (dyn Write + Send)) -> io::Result<()>,
 ) -> io::Result<()> {
-    let (incomplete, path) = (root.join(OWN_FOLDER).join("incomplete"), root.join(name));
+    let incomplete = root.join(OWN_FOLDER).join("incomplete");
+    let path = root.join(name);
     // The lock keeps other writers from creating it after this check.
     if path.try_exists()? {
         return Err(io::ErrorKind::AlreadyExists.into());

@@ -75,7 +75,8 @@ impl Run {
     }
 
     fn delete_files_of(&self, through: CommitTs) -> Result<(), Error> {
-        let (prefix, mut deleted) = (format!("{through}-"), 0);
+        let prefix = format!("{through}-");
+        let mut deleted = 0;
         for folder in self.place.folders()? {
             for file in self.place.files(&folder)? {
                 if file

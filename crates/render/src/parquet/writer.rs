@@ -181,12 +181,14 @@ impl Writer {
             for WaitingFile { day, layout, rows } in files {
                 let midnight = utc(Ts::compose(day * DAY_MILLIS, 0));
                 let folder = format!("{table}/day={}", midnight.split('T').next().unwrap_or_default());
-                let (parts, group_bytes) = (rows.read(&self.spool), self.limits.memory_bytes);
+                let parts = rows.read(&self.spool);
+                let group_bytes = self.limits.memory_bytes;
                 self.run.create_file(&folder, |out| file::write(out, &layout, parts, group_bytes))?;
             }
         }
         self.spool = Spool::new(self.spool.directory());
-        (self.waiting_files, self.memory_bytes) = (0, 0);
+        self.waiting_files = 0;
+        self.memory_bytes = 0;
         Ok(())
     }
 }

@@ -28,7 +28,8 @@ fn events(capture: &str) -> Vec<Event> {
     let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(0)));
     interpreter.add_schema_objects(objects, SchemaVersion(complete)).unwrap();
 
-    let (mut prewrites, mut commits) = (BTreeMap::new(), BTreeMap::new());
+    let mut prewrites = BTreeMap::new();
+    let mut commits = BTreeMap::new();
     for write in fixtures::writes(capture).unwrap() {
         let binlog = Binlog::decode(write.payload).unwrap();
         match binlog.tp() {
@@ -39,7 +40,8 @@ fn events(capture: &str) -> Vec<Event> {
     }
     let mut events = Vec::new();
     for (commit_ts, start_ts) in commits.into_keys() {
-        let (commit, start) = (CommitTs::new(commit_ts as u64), StartTs::new(start_ts as u64));
+        let commit = CommitTs::new(commit_ts as u64);
+        let start = StartTs::new(start_ts as u64);
         if let Interpreted::Event(event) =
             interpreter.interpret(start, commit, &prewrites[&start_ts]).unwrap()
         {

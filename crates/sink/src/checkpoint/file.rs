@@ -64,7 +64,8 @@ impl FileCheckpoint {
             .map_err(|mismatch| Error::ChangedSavepoint { path: self.path.clone(), mismatch })?;
         let Savepoint { commit_ts, schema_version, consistent } = toml::from_str(text).map_err(|error| {
             let text_before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
-            let (line, reason) = (text_before.split('\n').count(), error.message().to_owned());
+            let line = text_before.split('\n').count();
+            let reason = error.message().to_owned();
             Error::InvalidSavepoint { path: self.path.clone(), line, reason }
         })?;
         Ok((commit_ts != 0).then_some(Checkpoint {

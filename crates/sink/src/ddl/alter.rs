@@ -28,7 +28,8 @@ pub(super) fn alter_table(
     let label = describe_table(after);
     let auto_increment =
         AutoIncrementChange { dialect, before: &before.table, after: &after.table, label: &label };
-    let (old, new) = (&auto_increment.without_it(&before.table), &auto_increment.without_it(&after.table));
+    let old = &auto_increment.without_it(&before.table);
+    let new = &auto_increment.without_it(&after.table);
     let diff = TableDiff::new(old, new, ddl);
     let old_indexes: Vec<&Index> = supported_indexes(old, &label, warnings).collect();
     let new_indexes: Vec<&Index> = supported_indexes(new, &label, warnings).collect();
@@ -208,7 +209,8 @@ mod tests {
         let clauses = alter("", 5, |t| {
             let mut c = t.columns[1].clone();
             (c.id, c.name, c.ty) = (9, "c".into(), ColumnType::date());
-            (c.default, c.origin_default) = (Some(b"CURRENT_DATE".to_vec()), Some(b"CURRENT_DATE".to_vec()));
+            c.default = Some(b"CURRENT_DATE".to_vec());
+            c.origin_default = Some(b"CURRENT_DATE".to_vec());
             t.columns.push(c);
         });
         assert_eq!(
@@ -224,7 +226,9 @@ mod tests {
     fn a_column_with_a_new_id_is_changed_in_place() {
         let rewrite = |t: &mut Table, name: &str| {
             let mut c = t.columns[1].clone();
-            (c.id, c.name, c.ty) = (9, name.into(), ColumnType::varchar(10));
+            c.id = 9;
+            c.name = name.into();
+            c.ty = ColumnType::varchar(10);
             t.columns[1] = c;
             t.indexes[1].id = 77;
             t.indexes[1].columns[0].name = name.into();
@@ -302,7 +306,9 @@ mod tests {
         let clauses = alter("", 61, |t| {
             let mut unique = t.indexes[1].clone();
             t.indexes[1].name = "renamed".into();
-            (unique.id, unique.name, unique.unique) = (9, "u".into(), true);
+            unique.id = 9;
+            unique.name = "u".into();
+            unique.unique = true;
             t.indexes.push(unique);
             t.indexes.remove(0);
         });
@@ -324,7 +330,9 @@ mod tests {
     fn a_vector_gets_no_default_that_only_tidb_can_compute() {
         let clauses = alter("", 5, |t| {
             let mut c = t.columns[1].clone();
-            (c.id, c.name, c.ty.tp) = (9, "v".into(), binlog_catalog::tp::VECTOR_FLOAT32);
+            c.id = 9;
+            c.name = "v".into();
+            c.ty.tp = binlog_catalog::tp::VECTOR_FLOAT32;
             c.default = Some(b"vec_from_text(_utf8mb4'[0,0]')".to_vec());
             c.default_is_expr = true;
             c.origin_default = Some(b"[0,0]".to_vec());

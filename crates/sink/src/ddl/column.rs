@@ -203,9 +203,12 @@ pub(crate) fn stored_type(
     table: &binlog_catalog::Table,
     column: &Column,
 ) -> binlog_catalog::ColumnType {
-    let (mut ty, fit) = (column.ty.clone(), Adjustments::new(dialect, table, column));
+    let mut ty = column.ty.clone();
+    let fit = Adjustments::new(dialect, table, column);
     if ty.tp == tp::VECTOR_FLOAT32 {
-        (ty.tp, ty.charset, ty.collate) = (tp::LONG_BLOB, table.charset.clone(), table.collate.clone());
+        ty.tp = tp::LONG_BLOB;
+        ty.charset = table.charset.clone();
+        ty.collate = table.collate.clone();
     } else if fit.becomes_text {
         ty.tp = if needs_medium_text(column) { tp::MEDIUM_BLOB } else { tp::BLOB };
     }

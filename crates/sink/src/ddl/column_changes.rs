@@ -133,7 +133,8 @@ impl ColumnChanges<'_, '_> {
             _ => return false,
         };
         let null = if old.ty.is_not_null() { "NOT NULL" } else { "NULL" };
-        let (name, order) = (backtick(name), if shift.is_forward(zone) { "DESC" } else { "ASC" });
+        let name = backtick(name);
+        let order = if shift.is_forward(zone) { "DESC" } else { "ASC" };
         self.clauses.push(format!("MODIFY COLUMN {name} DATETIME({}) {null}", datetime.ty.fsp()).into());
         // Through a second column, each statement can be repeated. The order keeps unique times apart.
         self.clauses.push(format!("ADD COLUMN {SHIFTED} DATETIME(6) NULL").into());

@@ -137,7 +137,9 @@ mod tests {
     #[test]
     fn most_conversions_need_no_steps() {
         let mariadb = Dialect::new(DbKind::MariaDb, Default::default());
-        let (int, text, double) = (ColumnType::int(), ColumnType::varchar(9), ColumnType::double());
+        let int = ColumnType::int();
+        let text = ColumnType::varchar(9);
+        let double = ColumnType::double();
         for (old, new) in [(&int, &text), (&int, &double), (&double, &int), (&text, &double), (&text, &text)]
         {
             assert_eq!(conversion(&mariadb, old, new), Conversion::default(), "{old:?} {new:?}");

@@ -127,7 +127,8 @@ mod tests {
     #[test]
     fn only_a_rewrite_that_is_not_listed_is_in_doubt() {
         let column = |id, ty| Column { id, ty, ..Column::default() };
-        let (text, number) = (column(1, ColumnType::varchar(9)), column(2, ColumnType::double()));
+        let text = column(1, ColumnType::varchar(9));
+        let number = column(2, ColumnType::double());
         assert!(is_equal(&text, &number, DbKind::MySql));
         assert!(!is_equal(&number, &text, DbKind::MySql) && !is_equal(&number, &text, DbKind::MariaDb));
         assert!(is_equal(&number, &text, DbKind::TiDb));

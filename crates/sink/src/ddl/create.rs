@@ -26,7 +26,8 @@ pub(super) fn create_table(dialect: &Dialect, table: &TableRef, warnings: &mut W
     if table.table.partitioned && partitions.is_none() {
         warnings.report(format!("{label}: it is created without partitions"));
     }
-    let (name, table) = (mysql_table(&table.schema, &table.table.name), &*table.table);
+    let name = mysql_table(&table.schema, &table.table.name);
+    let table = &*table.table;
     let mut lines = Vec::new();
     for column in visible_columns(table) {
         let fit = Adjustments::new(dialect, table, column);

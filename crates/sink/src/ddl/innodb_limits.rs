@@ -145,7 +145,8 @@ pub(super) fn prefix_lengths(dialect: &Dialect, table: &Table, index: &Index) ->
         parts.iter().filter(|part| part.can_have_prefix).map(|part| part.bytes).collect();
     lengths.sort_unstable();
     // Short columns keep their length, and the others get equal shares of the rest.
-    let (mut rest, mut share) = (MAX_KEY_BYTES.saturating_sub(fixed_bytes), 0);
+    let mut rest = MAX_KEY_BYTES.saturating_sub(fixed_bytes);
+    let mut share = 0;
     for (remaining_columns, length) in (1..=lengths.len() as u64).rev().zip(lengths) {
         share = rest / remaining_columns;
         rest -= length.min(share);

@@ -227,7 +227,8 @@ fn is_below(columns: &[String], bounds: &[String]) -> String {
 /// Writes statements that delete the rows of dropped and truncated partitions. These are the partitions of `before`
 /// whose IDs are missing from `after`, because TRUNCATE assigns a new ID. `None`: the rows cannot be selected in SQL.
 pub(super) fn delete_dropped_rows(before: &TableRef, after: &TableRef, sqlite: bool) -> Option<Vec<String>> {
-    let (old, new) = (PartitionInfo::of(&before.table)?, PartitionInfo::of(&after.table)?);
+    let old = PartitionInfo::of(&before.table)?;
+    let new = PartitionInfo::of(&after.table)?;
     let dropped =
         old.definitions().iter().enumerate().filter(|(_, d)| !new.definitions().iter().any(|n| n.id == d.id));
     dropped

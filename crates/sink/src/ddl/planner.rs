@@ -292,7 +292,9 @@ impl Planner<'_> {
         };
         if !is_supported {
             let object = if table.table.kind == TableKind::View { "view" } else { "sequence" };
-            let (schema, name, destination) = (&table.schema, &table.table.name, self.dialect.name());
+            let schema = &table.schema;
+            let name = &table.table.name;
+            let destination = self.dialect.name();
             let warning =
                 format!("{object} `{schema}`.`{name}` is not created: {destination} does not support it");
             return self.warnings.report_omission(warning);
@@ -361,7 +363,8 @@ impl Planner<'_> {
 
     fn rename_tables(&mut self, renames: Vec<(&TableRef, &TableRef)>) {
         for rename in rename::order_renames(&renames) {
-            let (kind, destination) = (rename.table.kind, self.dialect.kind);
+            let kind = rename.table.kind;
+            let destination = self.dialect.kind;
             if (kind == TableKind::Sequence && !destination.has_sequences())
                 || (kind == TableKind::View && self.is_sqlite())
             {
@@ -372,7 +375,8 @@ impl Planner<'_> {
     }
 
     fn rename_table(&mut self, rename: &Rename) {
-        let (from, to) = (rename.from.quoted(false), rename.to.quoted(false));
+        let from = rename.from.quoted(false);
+        let to = rename.to.quoted(false);
         let statements = match self.is_sqlite() {
             true => sqlite::rename_table(rename),
             false => vec![format!("RENAME TABLE {from} TO {to}")],

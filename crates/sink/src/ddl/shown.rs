@@ -20,7 +20,8 @@ impl Definitions {
     pub fn new(source_compares_bytes: bool) -> Self {
         let mut dialect =
             Dialect::new(DbKind::MySql, COLLATIONS.iter().map(|(name, ..)| (*name).to_owned()).collect());
-        (dialect.compares_bytes, dialect.has_plain_zoned_columns) = (source_compares_bytes, true);
+        dialect.compares_bytes = source_compares_bytes;
+        dialect.has_plain_zoned_columns = true;
         Definitions(dialect)
     }
 

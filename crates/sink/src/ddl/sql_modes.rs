@@ -62,7 +62,8 @@ fn texts_of(ddl: &Ddl, columns: &[&Column]) -> Vec<String> {
 fn quotes_names(ddl: &Ddl, words: &[Token<'_>], texts: &[String]) -> bool {
     let mut names = vec![ddl.schema.to_lowercase()];
     for table in ddl.changes.iter().flat_map(SchemaChange::tables) {
-        let (columns, indexes) = (&table.table.columns, &table.table.indexes);
+        let columns = &table.table.columns;
+        let indexes = &table.table.indexes;
         let parts = columns.iter().map(|c| &c.name).chain(indexes.iter().map(|i| &i.name));
         names.extend(parts.chain([&table.table.name]).map(|name| name.to_lowercase()));
         names.push(table.schema.to_lowercase());

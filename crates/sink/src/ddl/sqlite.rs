@@ -162,7 +162,8 @@ fn create_index_statements(
 /// Writes the statements that create a table and its indexes.
 pub(super) fn create_table(table: &TableRef, warnings: &mut WarnOnce) -> Vec<String> {
     let label = describe_table(table);
-    let (schema, name) = (&table.schema, &table.table.name);
+    let schema = &table.schema;
+    let name = &table.table.name;
     let mut statements =
         vec![create_table_statement(&sqlite_table(schema, name), &table.table, &label, warnings)];
     statements.extend(create_index_statements(schema, name, &table.table, &label, warnings));
@@ -171,7 +172,8 @@ pub(super) fn create_table(table: &TableRef, warnings: &mut WarnOnce) -> Vec<Str
 
 /// Writes the statements that rename a table and its indexes.
 pub(super) fn rename_table(rename: &Rename) -> Vec<String> {
-    let (from, to) = (&rename.from, &rename.to);
+    let from = &rename.from;
+    let to = &rename.to;
     let mut statements = vec![format!("ALTER TABLE {} RENAME TO {}", from.quoted(true), to.quoted(true))];
     for index in &rename.table.indexes {
         let old_name = index_name(&from.schema, &from.table, &index.name);
@@ -199,7 +201,8 @@ pub(super) fn alter_table(
     warnings: &mut WarnOnce,
 ) -> Result<Vec<PlannedSql>, Error> {
     let label = describe_table(after);
-    let (schema, name) = (&after.schema, &after.table.name);
+    let schema = &after.schema;
+    let name = &after.table.name;
     let old_name = sqlite_table(&before.schema, &before.table.name);
     let create_before = create_table_statement("t", &before.table, &label, &mut WarnOnce::default());
     let create_after = create_table_statement("t", &after.table, &label, warnings);
@@ -257,8 +260,10 @@ fn plan_copy(
         };
         columns.push((column.clone(), source));
     }
-    let (old_table, new_table) = (old_table.to_owned(), new_table.to_owned());
-    let (row_id, time_zone) = (row_id(&before.table), ddl.zone.clone());
+    let old_table = old_table.to_owned();
+    let new_table = new_table.to_owned();
+    let row_id = row_id(&before.table);
+    let time_zone = ddl.zone.clone();
     Ok(TableCopy { old_table, new_table, columns, row_id, time_zone })
 }
 

@@ -186,9 +186,13 @@ fn parse_seconds(text: &str) -> Option<i64> {
     let (date, time) = text.trim().split_once([' ', 'T']).unwrap_or((text.trim(), "0:0:0"));
     let number = |text: Option<&str>| text.and_then(|t| t.parse::<u16>().ok()).map(i64::from);
     let mut date = date.splitn(3, '-');
-    let (year, month, day) = (number(date.next())?, number(date.next())?, number(date.next())?);
+    let year = number(date.next())?;
+    let month = number(date.next())?;
+    let day = number(date.next())?;
     let mut time = time.split('.').next()?.splitn(3, ':');
-    let (hour, minute, second) = (number(time.next())?, number(time.next())?, number(time.next())?);
+    let hour = number(time.next())?;
+    let minute = number(time.next())?;
+    let second = number(time.next())?;
     if !(1..=12).contains(&month) || !(1..=31).contains(&day) {
         return None;
     }

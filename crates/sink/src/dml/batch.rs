@@ -264,7 +264,8 @@ mod tests {
 
     #[test]
     fn a_changed_table_definition_starts_a_new_batch() {
-        let (narrow, wide) = (table(&["id"], true), table(&["id", "v"], true));
+        let narrow = table(&["id"], true);
+        let wide = table(&["id", "v"], true);
         let txns = [
             txn(10, &narrow, vec![ChangeKind::Insert(row(&[1]))]),
             txn(20, &wide, vec![ChangeKind::Insert(row(&[2, 2]))]),

@@ -180,7 +180,8 @@ mod tests {
 
     #[test]
     fn texts_that_a_collation_may_treat_as_equal_conflict() {
-        let (ci, bin) = (table("utf8mb4_general_ci", None), table("utf8mb4_bin", None));
+        let ci = table("utf8mb4_general_ci", None);
+        let bin = table("utf8mb4_bin", None);
         assert!(conflict(&ci, "Abc", "aBC  "));
         assert!(conflict(&ci, "é", "e"));
         assert!(conflict(&table("utf8mb4_unicode_ci", None), "a \u{1}", "a"));

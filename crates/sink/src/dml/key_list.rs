@@ -41,7 +41,8 @@ impl KeyList {
         columns: &[usize],
         rows: impl IntoIterator<Item = &'a Row>,
     ) -> Option<String> {
-        let (mut list, mut sql) = (KeyList::default(), String::from("("));
+        let mut list = KeyList::default();
+        let mut sql = String::from("(");
         for row in rows {
             for &offset in columns {
                 match row.get(offset)?.as_ref()? {

@@ -157,8 +157,8 @@ pub(crate) fn delete_conflicting_rows(layout: &Layout, before: &Row, after: &Row
             }
             let mut value = String::new();
             push_value(&mut value, layout, *offset, after);
-            let (and, name) =
-                (if condition.is_empty() { "" } else { " AND " }, quoted_column(layout, *offset));
+            let and = if condition.is_empty() { "" } else { " AND " };
+            let name = quoted_column(layout, *offset);
             match prefix {
                 Some(length) => {
                     condition.push_str(&format!("{and}LEFT({name},{length}) = LEFT({value},{length})"))
@@ -171,7 +171,8 @@ pub(crate) fn delete_conflicting_rows(layout: &Layout, before: &Row, after: &Row
         }
     }
     (!conditions.is_empty()).then(|| {
-        let (same_row, conflicts) = (key_condition(layout, before), conditions.join(" OR "));
+        let same_row = key_condition(layout, before);
+        let conflicts = conditions.join(" OR ");
         format!("DELETE FROM {} WHERE NOT ({same_row}) AND ({conflicts})", quoted_table(layout))
     })
 }

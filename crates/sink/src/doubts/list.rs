@@ -69,7 +69,8 @@ impl Entry {
     }
 
     fn says_the_same(&self, other: &Entry) -> bool {
-        let (a, b) = (&self.doubt, &other.doubt);
+        let a = &self.doubt;
+        let b = &other.doubt;
         (a.cause, &a.table, &a.database, a.after_job) == (b.cause, &b.table, &b.database, b.after_job)
             && self.dropped_table == other.dropped_table
             && self.is_standing == other.is_standing
@@ -80,7 +81,8 @@ impl Entry {
     /// The entry as a DDL leaves it, for `table`.
     fn moved_to(&self, table: &TableRef, ddl: &Ddl) -> Entry {
         let mut entry = Entry { followed_through: ddl.commit_ts, dropped_table: None, ..self.clone() };
-        (entry.doubt.database, entry.doubt.table) = (table.schema.to_string(), table.table.name.clone());
+        entry.doubt.database = table.schema.to_string();
+        entry.doubt.table = table.table.name.clone();
         entry
     }
 

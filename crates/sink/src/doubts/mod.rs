@@ -73,7 +73,8 @@ impl Doubts {
             );
             return Ok(());
         }
-        let (location, statement) = (location.clone(), binlog_database::shorten_sql(sql));
+        let location = location.clone();
+        let statement = binlog_database::shorten_sql(sql);
         Err(Error::RowNotFound { location, action, expected, found, statement })
     }
 

@@ -51,7 +51,8 @@ impl Place {
         checkpoint_table: &str,
         cluster: ClusterId,
     ) -> Self {
-        let (schema, table) = (schema.to_owned(), format!("{checkpoint_table}_doubts"));
+        let schema = schema.to_owned();
+        let table = format!("{checkpoint_table}_doubts");
         Place::Table { destination: Box::new(destination.clone()), schema, table, cluster }
     }
 
@@ -81,7 +82,8 @@ impl Place {
                 .map_err(|error| self.error(error.to_string())),
             Place::Table { destination, schema, table, cluster } => {
                 let mut session = Session::open_with_retry(destination).await?;
-                let (table, text) = (own_table(schema, table), session.text_literal(&text));
+                let table = own_table(schema, table);
+                let text = session.text_literal(&text);
                 table.create(&mut session).await?;
                 table.replace(&mut session, &format!("'{cluster}', {text}")).await?;
                 session.close().await;

@@ -83,7 +83,8 @@ fn an_exchange_spreads_a_doubt() {
 
 #[test]
 fn a_rename_that_arrives_as_a_creation_is_a_doubt() {
-    let (doubts, create) = (Doubts::default(), ddl(20, vec![SchemaChange::CreateTable(table(1, "a"))]));
+    let doubts = Doubts::default();
+    let create = ddl(20, vec![SchemaChange::CreateTable(table(1, "a"))]);
     doubts.follow(&create);
     assert_eq!(names(&doubts), [""; 0]);
     doubts.follow(&Ddl { job_type: job_type::RENAME_TABLE, ..create });
@@ -164,7 +165,8 @@ fn misplaced_rows_make_a_doubt_at_each_ddl_that_removes_a_partition() {
     let doubts = Doubts(Arc::new(Shared { list: Mutex::new(list), ..Shared::default() }));
     doubts.follow(&ddl(20, vec![rename(1, "a", "b")]));
     assert_eq!(names(&doubts), [""; 0]);
-    let (before, after) = (table(1, "b"), table(1, "b"));
+    let before = table(1, "b");
+    let after = table(1, "b");
     let drop_partition = SchemaChange::DropPartitions { before: before.clone(), after };
     for at in [30, 40] {
         doubts.follow(&ddl(at, vec![drop_partition.clone()]));

@@ -310,7 +310,8 @@ impl MySqlSink {
     fn drop_expired(&mut self, now: CommitTs, jobs: &mut Vec<PlannedJob>) {
         for (id, name) in self.recycle_bin.expired(now) {
             let sql = Arc::new(format!("DROP TABLE IF EXISTS {}", name.quoted(false)));
-            let (schema, table) = (Arc::clone(&name.schema), name.table.to_string());
+            let schema = Arc::clone(&name.schema);
+            let table = name.table.to_string();
             let location = ErrorLocation { schema, table, commit_ts: now };
             let claim = Claim::Tables(vec![name]);
             let drop = RowStatement { sql, location, on_duplicate: OnDuplicate::Error, deleted_rows: 0 };

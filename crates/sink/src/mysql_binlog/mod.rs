@@ -95,7 +95,8 @@ impl BinlogWriter {
             tail.server_id = server_id;
             tail.numbering = Some(numbering);
         });
-        let (checkpoint, start) = (state.checkpoint, state.start());
+        let checkpoint = state.checkpoint;
+        let start = state.start();
         let (ddl_states, transaction, rows, warnings) = Default::default();
         let mut writer =
             BinlogWriter { files, dir, options, state, uuids, ddl_states, transaction, rows, warnings };
@@ -117,7 +118,8 @@ impl BinlogWriter {
 
     /// Gives the groups from `since` on a new UUID.
     pub(crate) fn add_break(&mut self, since: CommitTs, what: String) -> io::Result<()> {
-        let (written, late) = (self.files.end().commit_ts, format!("{what} at {since}, too late"));
+        let written = self.files.end().commit_ts;
+        let late = format!("{what} at {since}, too late");
         if self.state.breaks.iter().any(|known| (known.0, &known.1) == (since, &what) || known.1 == late) {
             return Ok(());
         }
@@ -175,8 +177,8 @@ impl BinlogWriter {
             bin.forget(id);
         }
         for statement in plan(&self.options.definitions.0, &ddl, &bin, false, &mut self.warnings)? {
-            let (database, time_zone) =
-                (&*statement.location.schema, statement.time_zone.as_ref().map(Zone::name));
+            let database = &*statement.location.schema;
+            let time_zone = statement.time_zone.as_ref().map(Zone::name);
             split_statements(&statement.sql)
                 .into_iter()
                 .try_for_each(|sql| write(Query { database, sql, time_zone }))?;
@@ -228,7 +230,8 @@ impl BinlogWriter {
             {
                 tail.moment = Some(Point { commit_ts: complete_through, ..end.clone() });
             }
-            (tail.uuid, tail.end) = (self.uuid_at(complete_through.max(end.commit_ts)), end.clone());
+            tail.uuid = self.uuid_at(complete_through.max(end.commit_ts));
+            tail.end = end.clone();
         });
         Ok(())
     }
@@ -238,8 +241,8 @@ impl BinlogWriter {
         while let Some((_, state)) = self.ddl_states.pop_front_if(|(at, _)| *at <= checkpoint.commit_ts) {
             self.state.ddl = state;
         }
-        (self.state.checkpoint, self.state.schema_version) =
-            (checkpoint.commit_ts, checkpoint.schema_version.0);
+        self.state.checkpoint = checkpoint.commit_ts;
+        self.state.schema_version = checkpoint.schema_version.0;
         self.state.synced = self.files.end().position;
         self.state.save(&self.dir)
     }

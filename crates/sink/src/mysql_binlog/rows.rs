@@ -61,7 +61,8 @@ impl RowEvents {
             if !is_same(&mapped.layout.table, table) {
                 *mapped = MappedTable::new(dialect, table);
             }
-            let ([body, start], mut open_kind) = (&mut self.buffers, 0);
+            let [body, start] = &mut self.buffers;
+            let mut open_kind = 0;
             // The keyless rows that the updates of the unfinished event have made.
             let mut results = HashSet::new();
             for change in changes {
@@ -90,7 +91,8 @@ impl RowEvents {
                 results.extend(keyless.map(|(_, after)| mapped.bytes_of(after)));
                 for image in images.iter().flatten() {
                     mapped.map.put_row(body, image, may_change).map_err(|offset| {
-                        let (at, column) = (mapped.layout.location_at(record.commit_ts), &table.table.columns[offset].name);
+                        let at = mapped.layout.location_at(record.commit_ts);
+                        let column = &table.table.columns[offset].name;
                         io::Error::other(format!(
                             "{at}: MySQL cannot hold a value of column `{column}`. -accept-doubts-through {} replaces invalid \
                              characters, and `binlogctl skip` leaves the transaction out", record.commit_ts
@@ -129,7 +131,8 @@ impl MappedTable {
         if !self.has_latin1 && row.iter().all(Option::is_some) {
             return Cow::Borrowed(row);
         }
-        let (layout, table) = (&self.layout, &self.layout.table.table);
+        let layout = &self.layout;
+        let table = &self.layout.table.table;
         // A replica finds a keyless row by all values of the image.
         let may_add = written.is_some() || layout.key_offsets.is_some() && layout.has_key_values(row);
         let mut row =

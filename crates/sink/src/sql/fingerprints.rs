@@ -77,7 +77,8 @@ impl Fingerprints {
         for row in &mut rows {
             row.take_if(|row| uses[&row.hash] > 1);
         }
-        let (table, of_table) = (statement::quoted_table(layout), Fingerprint { hash, sql });
+        let table = statement::quoted_table(layout);
+        let of_table = Fingerprint { hash, sql };
         rows.iter().any(Option::is_some).then(|| Fingerprints { table, of_table, rows, scope: String::new() })
     }
 

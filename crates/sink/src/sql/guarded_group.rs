@@ -127,7 +127,8 @@ impl GuardedGroups {
 
 /// Whether a statement for several rows can find this row, and write its values.
 fn can_share(layout: &Layout, shape: &Shape, change: &GuardedChange) -> bool {
-    let (key, row) = (key_of(layout), change.expected.as_ref().or(change.wanted.as_ref()));
+    let key = key_of(layout);
+    let row = change.expected.as_ref().or(change.wanted.as_ref());
     let fit = |columns: &[usize], row: &Row| columns.iter().all(|offset| fit_case(layout, *offset, row));
     let is_found = row.is_some_and(|row| fit(key, row)) || KeyList::of(layout, key, row).is_some();
     is_found
@@ -216,8 +217,10 @@ impl GuardedGroup {
 
     fn write(&self, modifier: &str, first_condition: &str) -> String {
         debug_assert!(!self.is_search());
-        let (layout, Shape { guarded, written, optional, deleted_copies }) = (&*self.layout, &self.shape);
-        let (expected, wanted) = (self.rows(RowState::Expected), self.rows(RowState::Wanted));
+        let layout = &*self.layout;
+        let Shape { guarded, written, optional, deleted_copies } = &self.shape;
+        let expected = self.rows(RowState::Expected);
+        let wanted = self.rows(RowState::Wanted);
         let Some(first) = expected.first() else {
             let mut sql = statement::insert_head(&format!("INSERT{modifier}"), layout, written);
             for (row, change) in wanted.iter().zip(&self.changes) {
@@ -246,8 +249,8 @@ impl GuardedGroup {
             if written.contains(&offset) {
                 Some(format!("{name} = {}", values.column(offset, &wanted)))
             } else if optional.contains(&offset) {
-                let (is_expected, value) =
-                    (values.is_equal(offset, &expected), values.column(offset, &wanted));
+                let is_expected = values.is_equal(offset, &expected);
+                let value = values.column(offset, &wanted);
                 Some(format!("{name} = IF({is_expected}, {value}, CAST({name} AS CHAR))"))
             } else {
                 // The server sets such a column to now, unless the UPDATE assigns it.
@@ -261,7 +264,8 @@ impl GuardedGroup {
     /// Writes a query for one number. Its bit n is set if the row of change n is **not** in `state`. `None`: the table has
     /// no key.
     pub fn state_query(&self, state: RowState) -> Option<String> {
-        let (layout, key) = (&*self.layout, self.layout.key_offsets.as_ref()?);
+        let layout = &*self.layout;
+        let key = self.layout.key_offsets.as_ref()?;
         let (other_state, mut columns) = match state {
             RowState::Expected => (RowState::Wanted, [&self.shape.guarded[..], key].concat()),
             RowState::Wanted => (RowState::Expected, [&self.shape.written[..], key].concat()),
@@ -274,7 +278,8 @@ impl GuardedGroup {
         };
         let values = RowValues::new(layout, &rows);
         let bit = values.choose((0..rows.len()).map(|index| (1_u64 << index).to_string()));
-        let (table, condition) = (statement::quoted_table(layout), values.condition(&columns, &rows));
+        let table = statement::quoted_table(layout);
+        let condition = values.condition(&columns, &rows);
         Some(format!("SELECT {inversion}BIT_OR({bit}) AS bits FROM {table} WHERE ({condition})"))
     }
 }

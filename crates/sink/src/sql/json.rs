@@ -83,7 +83,8 @@ fn scalar_literal(layout: &Layout, scalar: &JsonScalar) -> Option<String> {
 
 /// Writes the value for an INSERT or an UPDATE.
 pub(crate) fn value(layout: &Layout, json: &JsonBinary) -> String {
-    let (text, mut replacements) = (text_literal(layout, json), String::new());
+    let text = text_literal(layout, json);
+    let mut replacements = String::new();
     for scalar in hidden_types(layout, json) {
         if let Some(value) = scalar_literal(layout, &scalar) {
             let _ = write!(replacements, ",{},{value}", path_literal(&scalar));
@@ -125,7 +126,8 @@ pub(crate) fn same_types(layout: &Layout, row: &Row) -> Option<String> {
                 ScalarType::WholeDouble => "= 'DOUBLE'",
                 _ => "<> 'STRING'",
             };
-            let (name, path) = (backtick(&column.name), path_literal(scalar));
+            let name = backtick(&column.name);
+            let path = path_literal(scalar);
             conditions.push(format!("JSON_TYPE(JSON_EXTRACT({name}, {path})) {test}"));
         }
     }

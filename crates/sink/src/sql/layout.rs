@@ -62,7 +62,8 @@ impl Layout {
         written_columns.sort_unstable();
         let key_offsets = table.table.key_columns_among(|offset| written_columns.contains(&offset));
         let unique_keys = UniqueKeys::new(&table.table, key_offsets.as_deref());
-        let (table, has_extra_columns) = (table.clone(), destination.has_extra_columns);
+        let table = table.clone();
+        let has_extra_columns = destination.has_extra_columns;
         Layout {
             table,
             written_columns,

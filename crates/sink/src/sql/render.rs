@@ -127,7 +127,8 @@ pub fn render_ddl_sql(ddl: &Ddl, dialect: SqlDialect) -> Vec<String> {
 
 /// Makes plain text of the clauses in `/*T! … */`, because the stock clients drop these comments.
 fn uncomment_tidb_clauses(sql: &str) -> String {
-    let (mut out, mut copied) = (String::new(), 0);
+    let mut out = String::new();
+    let mut copied = 0;
     for token in tokens(sql) {
         let between = sql.get(copied..token.start).unwrap_or_default();
         out.push_str(if between.trim().is_empty() { between } else { " " });

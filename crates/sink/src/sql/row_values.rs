@@ -66,7 +66,8 @@ impl<'a> RowValues<'a> {
 
     /// Writes the condition that finds each row by its key, if it has its values in `columns`, byte for byte.
     pub(super) fn condition(&self, columns: &[usize], rows: &[&Row]) -> String {
-        let (layout, key) = (self.layout, key_of(self.layout));
+        let layout = self.layout;
+        let key = key_of(self.layout);
         let of_row = |row: &&Row| {
             let values = row.iter().enumerate();
             let row = values
@@ -101,7 +102,8 @@ impl<'a> RowValues<'a> {
     /// Writes the condition that a column has the value of its row. A server converts a literal to the type of the column,
     /// but not the result of a CASE.
     pub(super) fn is_equal(&self, offset: usize, rows: &[&Row]) -> String {
-        let (name, values) = (quoted_column(self.layout, offset), self.column(offset, rows));
+        let name = quoted_column(self.layout, offset);
+        let values = self.column(offset, rows);
         let Some(column) = self.layout.column(offset) else { return "FALSE".to_owned() };
         match column.ty.tp {
             _ if column.ty.is_text() => {

@@ -35,7 +35,8 @@ pub(crate) struct SqliteActor {
 
 impl SqliteActor {
     pub(crate) fn spawn(mut sink: SqliteSink) -> Self {
-        let (checkpoint, earlier_progress) = (sink.checkpoint(), sink.applied_progress());
+        let checkpoint = sink.checkpoint();
+        let earlier_progress = sink.applied_progress();
         let (requests, mut request_receiver) = mpsc::channel(MAX_REQUESTS);
         let (result_sender, apply_results) = mpsc::unbounded_channel();
         let task = tokio::spawn(async move {

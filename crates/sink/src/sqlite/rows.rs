@@ -55,7 +55,9 @@ async fn insert_or_delete_copies(
     doubts: &Doubts,
     count: &CopyCount<'_>,
 ) -> Result<(), Error> {
-    let (layout, row, copies) = (&*count.layout, count.row, count.difference.unsigned_abs());
+    let layout = &*count.layout;
+    let row = count.row;
+    let copies = count.difference.unsigned_abs();
     if count.difference > 0 {
         let columns = layout.columns_with_value(row);
         let sql = insert_statement("INSERT", layout, &columns, 1);
@@ -128,7 +130,8 @@ async fn delete_rows(
     let key = layout.key_offsets.clone().unwrap_or_default();
     for chunk in deletes.chunks((MAX_BOUND_VALUES / key.len().max(1)).max(1)) {
         let Some(last) = chunk.last() else { continue };
-        let (names, placeholders) = (quoted_columns(layout, &key), placeholders(chunk.len(), key.len()));
+        let names = quoted_columns(layout, &key);
+        let placeholders = placeholders(chunk.len(), key.len());
         let sql = format!("DELETE FROM {} WHERE ({names}) IN (VALUES {placeholders})", quoted_table(layout));
         let values: Vec<_> = chunk.iter().map(|delete| (&key, delete.key_row)).collect();
         execute(connection, layout, last.commit_ts, &sql, &values).await?;
@@ -176,7 +179,8 @@ fn insert_statement(verb: &str, layout: &Layout, columns: &[usize], rows: usize)
     if columns.is_empty() {
         return format!("{verb} INTO {} DEFAULT VALUES", quoted_table(layout));
     }
-    let (names, placeholders) = (quoted_columns(layout, columns), placeholders(rows, columns.len()));
+    let names = quoted_columns(layout, columns);
+    let placeholders = placeholders(rows, columns.len());
     format!("{verb} INTO {} ({names}) VALUES {placeholders}", quoted_table(layout))
 }
 
@@ -188,7 +192,8 @@ async fn apply_one_by_one(
 ) -> Result<(), Error> {
     for change in changes {
         let layout = &*change.layout;
-        let (table, has_key) = (quoted_table(layout), layout.key_offsets.is_some());
+        let table = quoted_table(layout);
+        let has_key = layout.key_offsets.is_some();
         let inserted;
         let (action, sql, values) = match change.kind {
             ChangeKind::Insert(row) => {
@@ -272,7 +277,8 @@ fn row_condition(layout: &Layout, row: &Row, copies: u64) -> (String, Vec<usize>
         Some(key) if layout.has_key_values(row) => (equal_values_condition(layout, key), key.clone()),
         // The table has no key, or the row has no values for it.
         _ => {
-            let (table, columns) = (quoted_table(layout), layout.columns_with_value(row));
+            let table = quoted_table(layout);
+            let columns = layout.columns_with_value(row);
             let id = row_id(&layout.table.table).unwrap_or("rowid");
             let same_values = equal_values_condition(layout, &columns);
             (format!("{id} IN (SELECT {id} FROM {table} WHERE {same_values} LIMIT {copies})"), columns)

@@ -36,7 +36,8 @@ pub(super) async fn create(
     for ((database, table), (layout, rows)) in
         searches.iter().filter(|(_, (_, rows))| rows.len() >= MIN_SEARCHES)
     {
-        let (name, columns) = (format!("_tidb_binlog_search_{}", names.len()), telling_columns(layout, rows));
+        let name = format!("_tidb_binlog_search_{}", names.len());
+        let columns = telling_columns(layout, rows);
         if !columns.is_empty() {
             run(
                 connection,

@@ -53,7 +53,8 @@ impl SqliteSink {
             |source| binlog_database::Error::Connect { destination: path.display().to_string(), source };
         let mut connection = settings.connect().await.map_err(connect_error)?;
         let saved_state = if options.keep_checkpoint {
-            let (schema, late_rows) = (&options.checkpoint_schema, options.late_rows);
+            let schema = &options.checkpoint_schema;
+            let late_rows = options.late_rows;
             Some(SavedState::open(&mut connection, schema, options.cluster_id, late_rows).await?)
         } else {
             None

@@ -121,8 +121,10 @@ impl SavedState {
         let row = sqlx::raw_sql(AssertSqlSafe(sql)).fetch_optional(connection).await.map_err(&sink_error)?;
         let Some(row) = row else { return Ok(()) };
         let field = |column: usize| row.try_get::<i64, _>(column).map_err(&sink_error);
-        let (commit_ts, start_ts, applied_changes, checkpoint_then) =
-            (field(0)?, field(1)?, field(2)?, field(3)?);
+        let commit_ts = field(0)?;
+        let start_ts = field(1)?;
+        let applied_changes = field(2)?;
+        let checkpoint_then = field(3)?;
         if checkpoint_then > self.checkpoint_ts() {
             tracing::warn!(
                 checkpoint = self.checkpoint_ts(),
@@ -199,7 +201,8 @@ impl SavedState {
         connection: &mut SqliteConnection,
         progress: RowProgress,
     ) -> Result<(), Error> {
-        let (commit_ts, start_ts) = (progress.record.commit_ts.as_i64(), progress.record.start_ts.as_i64());
+        let commit_ts = progress.record.commit_ts.as_i64();
+        let start_ts = progress.record.start_ts.as_i64();
         let (table, values) = if progress.applied_changes == RowProgress::ALL_CHANGES {
             ("progress", format!("{commit_ts}, {start_ts}"))
         } else {

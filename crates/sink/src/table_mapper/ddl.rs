@@ -118,7 +118,8 @@ impl TableMapper {
         let Some(added) = statement.added_primary_key() else {
             return Ok(StatementOutcome::HasPrimaryKey(why));
         };
-        let (database, table) = (added.table.0.unwrap_or_default(), added.table.1);
+        let database = added.table.0.unwrap_or_default();
+        let table = added.table.1;
         let position = ddl.commit_ts.ts().prev().into();
         let described = self.session.describe(&database, &table).await;
         let described = described.map_err(|source| Error::Sink { position, source: source.into() })?;

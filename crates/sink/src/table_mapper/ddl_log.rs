@@ -27,8 +27,8 @@ impl DdlLog {
     ) -> Result<Self, Error> {
         let sink_error =
             |source: binlog_database::Error| Error::Sink { position: checkpoint, source: source.into() };
-        let (table, cluster) =
-            (session.quoted_table_name(&options.checkpoint_schema, "ddl_log"), options.cluster_id);
+        let table = session.quoted_table_name(&options.checkpoint_schema, "ddl_log");
+        let cluster = options.cluster_id;
         let sql = format!(
             "CREATE TABLE IF NOT EXISTS {table} (clusterID TEXT, commit_ts INTEGER, query TEXT NOT NULL, PRIMARY KEY (clusterID, commit_ts)); \
              DELETE FROM {table} WHERE clusterID = '{cluster}' AND commit_ts > {checkpoint}"

@@ -70,8 +70,8 @@ impl TableMapper {
             self.destination_tables
                 .insert((table.schema.to_string(), table.table.name.clone()), after.clone());
             self.mappings.clear();
-            let (position, changes) =
-                (ddl.commit_ts.ts().prev().into(), vec![SchemaChange::AlterTable { before, after }]);
+            let position = ddl.commit_ts.ts().prev().into();
+            let changes = vec![SchemaChange::AlterTable { before, after }];
             let altered =
                 crate::sqlite::statements::alter_file(&mut self.session, &Ddl { changes, ..ddl }).await;
             altered.map_err(|source| Error::Sink { position, source })?;

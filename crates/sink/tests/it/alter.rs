@@ -158,8 +158,10 @@ async fn timestamps_are_converted_in_the_time_zone_of_the_session() {
             .build(),
     );
     let after = changed(&before, |t| {
-        (t.columns[1].id, t.columns[1].ty) = (9, ColumnType::datetime(0));
-        (t.columns[2].id, t.columns[2].ty) = (10, ColumnType::timestamp(0));
+        t.columns[1].id = 9;
+        t.columns[1].ty = ColumnType::datetime(0);
+        t.columns[2].id = 10;
+        t.columns[2].ty = ColumnType::timestamp(0);
         t.columns[2].default = Some(b"2020-01-01 00:00:00".to_vec());
     });
     let text = "2024-02-29 20:00:00";
@@ -243,15 +245,16 @@ async fn current_date_is_a_default() {
 /// The servers of the tests have no tables of time zones. TiDB takes the repeated hour as winter time.
 #[tokio::test]
 async fn a_datetime_becomes_a_timestamp_by_the_offset_of_its_own_season() {
-    let (before, after) = (table(ColumnType::datetime(0)), table(ColumnType::timestamp(0)));
+    let before = table(ColumnType::datetime(0));
+    let after = table(ColumnType::timestamp(0));
     let column = &before.table.columns[1];
     let local = ["2026-01-15 12:00:00", "2026-07-15 12:00:00", "2026-10-25 02:30:00"];
     let row = |(id, text): (i64, &str)| {
         insert(&before, vec![int(id), Some(Value::from_text(text.as_bytes(), column).unwrap())])
     };
     for database in Database::all() {
-        let (fill, zone) =
-            (txn(110, (1..).zip(local).map(row).collect()), Zone::of_location("Europe/Berlin", 0));
+        let fill = txn(110, (1..).zip(local).map(row).collect());
+        let zone = Zone::of_location("Europe/Berlin", 0);
         database
             .open()
             .await

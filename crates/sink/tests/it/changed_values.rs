@@ -88,7 +88,8 @@ async fn rows_with_characters_that_utf8_lacks_are_kept_or_at_least_found() {
         server
             .sql("CREATE DATABASE d; CREATE TABLE d.loaded(id int, u varchar(20) character set utf8mb3)")
             .unwrap();
-        let (loaded, ours) = (table(1, "loaded"), table(2, "ours"));
+        let loaded = table(1, "loaded");
+        let ours = table(2, "ours");
         let mut sink = Sink::open(&destination_of(&server), options()).await.unwrap();
         let row = |id: i64| vec![int(id), text(&format!("a😀{id}"))];
         let both = |changes: &dyn Fn(&TableRef) -> Vec<binlog_catalog::RowChange>| {

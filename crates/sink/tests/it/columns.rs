@@ -33,7 +33,9 @@ async fn columns_that_only_the_destination_has_keep_their_values() {
              CREATE TABLE d.g(id int primary key, v int, twice int as (v * 2) stored)",
             )
             .unwrap();
-        let (k, u, g) = (table(1, "k", false), table(2, "u", true), table(3, "g", false));
+        let k = table(1, "k", false);
+        let u = table(2, "u", true);
+        let g = table(3, "g", false);
         let row = |id, v| vec![int(id), int(v)];
         let fill =
             |at: u64, table: &TableRef| txn(at, (1..=4).map(|id| insert(table, row(id, id))).collect());

@@ -31,7 +31,8 @@ async fn doubts_are_saved_with_the_checkpoint() {
         sink.doubts().add(Doubt::new(("d", "t"), CommitTs::new(110), DoubtCause::Import, reason));
         let rename = SchemaChange::RenameTable { before: table("t"), after: table("u") };
         sink.apply(vec![ddl(120, "rename", vec![rename])]).await.unwrap();
-        let (commit_ts, schema_version) = (CommitTs::new(120), SchemaVersion(1));
+        let commit_ts = CommitTs::new(120);
+        let schema_version = SchemaVersion(1);
         sink.save_checkpoint(Checkpoint { commit_ts, schema_version, consistent: false }).await.unwrap();
         drop(sink);
 
@@ -56,7 +57,8 @@ async fn a_ddl_that_the_destination_cannot_take_is_saved_as_a_doubt_at_once() {
 #[tokio::test]
 async fn the_id_of_a_deleted_row_is_not_handed_out_again() {
     for server in SqlServer::both().unwrap() {
-        let (mut sink, t) = (Sink::open(&destination_of(&server), options()).await.unwrap(), table("t"));
+        let mut sink = Sink::open(&destination_of(&server), options()).await.unwrap();
+        let t = table("t");
         let row = |id| vec![int(id), text("same")];
         let rows = [insert(&t, row(6000)), delete(&t, row(6000)), insert(&t, row(1))];
         sink.apply(vec![created(100, &[&t]), txn(110, rows.into())]).await.unwrap();

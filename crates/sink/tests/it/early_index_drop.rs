@@ -24,7 +24,8 @@ fn ahead(commit_ts: u64, tables: &[&TableRef]) -> Event {
     let Event::Ddl(told) = ddl(commit_ts, "ALTER TABLE … DROP INDEX `u`", changes.collect()) else {
         unreachable!("it is a DDL")
     };
-    let (start_ts, job_id) = (StartTs::new(commit_ts - 2), JobId(0));
+    let start_ts = StartTs::new(commit_ts - 2);
+    let job_id = JobId(0);
     Event::Ddl(Ddl { start_ts, job_id, early_index_drop: true, ..told })
 }
 
@@ -41,7 +42,8 @@ fn story() -> Story {
     let keyless =
         builder(2, "keyless").column("u", ColumnType::int().not_null()).column("v", ColumnType::int());
     let keyless = in_db(keyless.unique("u", &["u"]).build());
-    let (k, n) = (without(&keyed), without(&keyless));
+    let k = without(&keyed);
+    let n = without(&keyless);
     let row = |a, b| vec![int(a), int(b)];
     let events = vec![
         txn(200, vec![insert(&keyed, row(1, 1)), insert(&keyless, row(1, 1)), insert(&keyless, row(2, 2))]),

@@ -135,7 +135,8 @@ async fn keys_that_differ_in_case_or_spaces_stay_different() {
 async fn scripts_find_rows_with_json() {
     let table = in_db(builder(1, "n").column("j", ColumnType::json()).build());
     let json = |text: &[u8]| vec![Some(Value::from_text(text, &table.table.columns[0]).unwrap())];
-    let (old, new) = (json(br#"{"a": [1, 2.5, "x"]}"#), json(b"[1.0]"));
+    let old = json(br#"{"a": [1, 2.5, "x"]}"#);
+    let new = json(b"[1.0]");
     let Event::Transaction(script) = txn(
         200,
         vec![

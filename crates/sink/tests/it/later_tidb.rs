@@ -24,9 +24,12 @@ fn lose_partitions(before: &TableRef, after: &TableRef) -> Event {
 async fn a_global_unique_value_is_free_again_after_its_partition_is_dropped() {
     let columns =
         builder(1, "t").column("zone", ColumnType::int()).column("nick", ColumnType::varchar(9).not_null());
-    let (table, head) = (columns.unique("nick", &["nick"]).build(), r#""type":1,"expr":"`zone`""#);
-    let (low, high) = ((2, r#","less_than":["10"]"#), (3, r#","less_than":["20"]"#));
-    let (before, after) = (partitioned(&table, head, &[low, high]), partitioned(&table, head, &[high]));
+    let table = columns.unique("nick", &["nick"]).build();
+    let head = r#""type":1,"expr":"`zone`""#;
+    let low = (2, r#","less_than":["10"]"#);
+    let high = (3, r#","less_than":["20"]"#);
+    let before = partitioned(&table, head, &[low, high]);
+    let after = partitioned(&table, head, &[high]);
     let row = |zone, nick| vec![int(zone), text(nick)];
     for database in Database::all() {
         let mut fill =
@@ -49,8 +52,8 @@ async fn a_hash_partition_has_the_rows_that_tidb_puts_there() {
             ("signed", ColumnType::bigint(), &signed[..], &["-2", "0", "2"][..]),
             ("unsigned", ColumnType::bigint().unsigned(), &unsigned, &["18446744073709551614", "2"]),
         ] {
-            let (table, head) =
-                (builder(name.len() as i64, name).column("v", ty).build(), r#""type":2,"expr":"`v`""#);
+            let table = builder(name.len() as i64, name).column("v", ty).build();
+            let head = r#""type":2,"expr":"`v`""#;
             let [before, after] =
                 [21, 29].map(|id| partitioned(&table, head, &[(20, ""), (id, ""), (22, "")]));
             let fill = values.iter().map(|value| insert(&before, vec![Some(value.clone())])).collect();

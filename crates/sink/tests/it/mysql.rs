@@ -44,11 +44,13 @@ async fn sessions_override_the_servers_settings() {
     for server in SqlServer::both().unwrap() {
         let column = |name: &str| (name.to_owned(), ColumnType::int());
         let table = |id, name: &str, keyed: bool| -> TableRef {
-            let (a, b) = (column("a"), column("b"));
+            let a = column("a");
+            let b = column("b");
             let table = builder(id, name).column(a.0, a.1).column(b.0, b.1);
             in_db(if keyed { table.primary_key(&["a"]).build() } else { table.build() })
         };
-        let (k, n) = (table(1, "k", true), table(2, "n", false));
+        let k = table(1, "k", true);
+        let n = table(2, "n", false);
         let limit = match server.kind() {
             ServerKind::Mariadb => "max_statement_time = 0.0001",
             ServerKind::Mysql => "max_execution_time = 1",
@@ -115,7 +117,8 @@ async fn a_table_without_a_key_has_a_hidden_one_where_the_server_asks_for_it() {
             let fill = (1..=5).map(|n| insert(table, row(n, n))).collect();
             sink.apply(vec![txn(at, fill), txn(at + 5, vec![delete(table, row(5, 5))])]).await.unwrap();
             sink.apply(vec![add, txn(at + 20, vec![update(&keyed, row(1, 1), row(1, 10))])]).await.unwrap();
-            let (name, all) = (&table.table.name, "1\t10\n2\t2\n3\t3\n4\t4\n");
+            let name = &table.table.name;
+            let all = "1\t10\n2\t2\n3\t3\n4\t4\n";
             let rows =
                 |server: &SqlServer| server.sql(&format!("SELECT * FROM d.{name} ORDER BY 1")).unwrap();
             assert_eq!(rows(&server), all, "{setting} {name}");
@@ -160,7 +163,9 @@ async fn long_texts_and_long_keys_fit() {
         // A new column does not change the others.
         let (add, _) = altered(300, &long, |t| {
             let mut column = t.columns[3].clone();
-            (column.id, column.name, column.offset) = (9, "more".into(), 4);
+            column.id = 9;
+            column.name = "more".into();
+            column.offset = 4;
             t.columns.push(column);
         });
         sink.apply(vec![add]).await.unwrap();
@@ -176,7 +181,8 @@ async fn a_table_may_have_many_columns() {
     }
     let table = in_db(table.primary_key(&["id"]).build());
     let mut row = vec![Some(Value::Null); 241];
-    (row[0], row[240]) = (int(1), text("x"));
+    row[0] = int(1);
+    row[240] = text("x");
     for server in SqlServer::both().unwrap() {
         let mut sink = Sink::open(&destination_of(&server), options()).await.unwrap();
         sink.apply(vec![created(100, &[&table]), txn(200, vec![insert(&table, row.clone())])]).await.unwrap();

@@ -88,7 +88,8 @@ async fn check_reused_session_id(destination_of: fn(&SqlServer) -> Destination) 
     let mut server = Mariadb::start().unwrap();
     // The ID must be above those that the restart itself takes.
     (0..50).for_each(|_| drop(std::net::TcpStream::connect(("127.0.0.1", server.port()))));
-    let (destination, own_id) = (destination_of(&server), "SELECT CAST(CONNECTION_ID() AS CHAR)");
+    let destination = destination_of(&server);
+    let own_id = "SELECT CAST(CONNECTION_ID() AS CHAR)";
     let mut ours = Session::open(&destination).await.unwrap();
     let id = ours.fetch_number(own_id).await.unwrap();
     server.restart().unwrap();
@@ -107,8 +108,10 @@ async fn check_reused_session_id(destination_of: fn(&SqlServer) -> Destination) 
 /// The new server lacks the last commits of the old one. The sink stops, and a new sink applies them again, once.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_that_lacks_the_last_commits_is_noticed() {
-    let (old, replica) = (Mariadb::start().unwrap(), Mariadb::start().unwrap());
-    let (keyed, keyless) = (keyed(), in_db(builder(2, "n").column("a", ColumnType::int()).build()));
+    let old = Mariadb::start().unwrap();
+    let replica = Mariadb::start().unwrap();
+    let keyed = keyed();
+    let keyless = in_db(builder(2, "n").column("a", ColumnType::int()).build());
     let rows = |at: u64| {
         let id = at as i64;
         txn(at, vec![insert(&keyed, vec![int(id), int(id)]), insert(&keyless, vec![int(id)])])
@@ -158,7 +161,9 @@ async fn a_ddl_whose_answer_is_lost_is_found_to_be_done() {
         sink.apply(vec![created(100, &[&table])]).await.unwrap();
         let mut wide = (*table.table).clone();
         let mut column = wide.columns[1].clone();
-        (column.id, column.name, column.offset) = (9, "w".into(), 2);
+        column.id = 9;
+        column.name = "w".into();
+        column.offset = 2;
         wide.columns.push(column);
         let change = SchemaChange::AlterTable { before: table.clone(), after: in_db(wide) };
         let mut holder = Session::open(&destination_of(&server)).await.unwrap();

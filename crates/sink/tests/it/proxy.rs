@@ -79,7 +79,8 @@ fn query(text: &str) -> Vec<u8> {
 async fn pass(mut client: TcpStream, mut server: TcpStream, wrongs: Arc<Wrongs>) {
     let born = wrongs.silenced.load(Ordering::SeqCst);
     let led = wrongs.changed.load(Ordering::SeqCst);
-    let (mut asked, mut answered) = (vec![0; 1 << 16], vec![0; 1 << 16]);
+    let mut asked = vec![0; 1 << 16];
+    let mut answered = vec![0; 1 << 16];
     loop {
         let count = tokio::select! {
             count = client.read(&mut asked) => Some(count),

@@ -174,7 +174,8 @@ async fn dropping_a_database_drops_all_its_tables() {
 async fn columns_of_long_keys_keep_their_character_set() {
     let latin1 = |chars| {
         let mut ty = ColumnType::varchar(chars);
-        (ty.charset, ty.collate) = ("latin1".into(), "latin1_bin".into());
+        ty.charset = "latin1".into();
+        ty.collate = "latin1_bin".into();
         ty
     };
     let table = in_db(

@@ -73,7 +73,8 @@ async fn an_earlier_sink_writes_nothing_once_a_later_one_has_opened() {
 
 #[tokio::test]
 async fn a_checkpoint_may_be_on_another_server() {
-    let (rows, elsewhere) = (Mariadb::start().unwrap(), Mariadb::start().unwrap());
+    let rows = Mariadb::start().unwrap();
+    let elsewhere = Mariadb::start().unwrap();
     let open = || {
         let options = SinkOptions {
             checkpoint_destination: Some(mysql(&elsewhere)),
@@ -95,7 +96,8 @@ async fn a_checkpoint_may_be_on_another_server() {
 /// The copy in the destination corrects the checkpoint only after lost commits.
 #[tokio::test]
 async fn an_operator_may_move_a_checkpoint_on_another_server() {
-    let (rows, elsewhere) = (Mariadb::start().unwrap(), Mariadb::start().unwrap());
+    let rows = Mariadb::start().unwrap();
+    let elsewhere = Mariadb::start().unwrap();
     let options = SinkOptions { checkpoint_destination: Some(mysql(&elsewhere)), ..options() };
     let destination = destination_of(&rows);
     for moved in [500, 900] {
@@ -156,7 +158,8 @@ async fn values_of_missing_columns_are_skipped() {
             let table = table.column("b", ColumnType::int());
             in_db(if keyed { table.primary_key(&["id"]).build() } else { table.build() })
         };
-        let (p, q) = (wide(1, "p", true), wide(2, "q", false));
+        let p = wide(1, "p", true);
+        let q = wide(2, "q", false);
         let row = |id, a, b| vec![int(id), int(a), int(b)];
         let options = SinkOptions { skip_missing_columns: true, ..options() };
         let mut sink = Sink::open(&destination_of(&server), options).await.unwrap();
@@ -174,7 +177,8 @@ async fn values_of_missing_columns_are_skipped() {
 /// Two drainers of one cluster write to one server, each with its own checkpoint. Their row progress is separate.
 #[tokio::test]
 async fn each_checkpoint_has_its_own_progress() {
-    let (server, elsewhere) = (Mariadb::start().unwrap(), Mariadb::start().unwrap());
+    let server = Mariadb::start().unwrap();
+    let elsewhere = Mariadb::start().unwrap();
     let open = |checkpoint_table: &str, far: bool| {
         let options = SinkOptions {
             checkpoint_table: checkpoint_table.into(),
@@ -208,8 +212,8 @@ async fn each_checkpoint_has_its_own_progress() {
 async fn a_server_with_only_old_ciphers_is_reached_unless_tls_is_demanded() {
     let authority = binlog_testkit::Authority::new("ca").unwrap();
     let files = authority.issue("server", "127.0.0.1").unwrap();
-    let (cert, key) =
-        (format!("--ssl-cert={}", files.cert.display()), format!("--ssl-key={}", files.key.display()));
+    let cert = format!("--ssl-cert={}", files.cert.display());
+    let key = format!("--ssl-key={}", files.key.display());
     let server =
         Mariadb::start_with(&[&cert, &key, "--tls-version=TLSv1.2", "--ssl-cipher=ECDHE-ECDSA-AES256-SHA"])
             .unwrap();

@@ -86,7 +86,8 @@ impl Comparison<'_> {
             Ok(sums) => sums,
             Err(difference) => return Ok(vec![difference?]),
         };
-        let (mut buckets, mut rows) = (HashSet::new(), 0);
+        let mut buckets = HashSet::new();
+        let mut rows = 0;
         for (bucket, (wanted, found)) in wanted.iter().zip(&found).enumerate() {
             if wanted != found && rows < MAX_COLLECTED_ROWS {
                 buckets.insert(bucket);
@@ -129,7 +130,8 @@ fn describe(mut wanted: RowsByKey, found: &RowsByKey) -> impl Iterator<Item = St
 
 impl<'a> Shape<'a> {
     fn of(TableRef { table, .. }: &'a TableRef, destination: DbKind) -> Self {
-        let (offsets, key) = (replicated_columns(table, destination), table.key_columns());
+        let offsets = replicated_columns(table, destination);
+        let key = table.key_columns();
         let column = |offset: &usize| {
             Some((table.columns.get(*offset)?, key.as_ref().is_none_or(|key| key.contains(offset))))
         };
@@ -141,7 +143,8 @@ impl<'a> Shape<'a> {
         key.clear();
         rest.clear();
         for (index, (column, is_key)) in self.columns.iter().enumerate() {
-            let (out, text) = (if *is_key { &mut *key } else { &mut *rest }, row.text(index, column));
+            let out = if *is_key { &mut *key } else { &mut *rest };
+            let text = row.text(index, column);
             let value = text.as_deref().map(|text| canonical(text, column));
             out.extend(value.as_ref().map_or(u32::MAX, |value| value.len() as u32).to_le_bytes());
             out.extend_from_slice(&value.unwrap_or_default());
@@ -184,7 +187,8 @@ impl Scan<'_> {
     }
 
     async fn collect(&mut self, buckets: &HashSet<usize>) -> Result<RowsByKey, Error> {
-        let (mut rows, shape) = (RowsByKey::new(), self.shape);
+        let mut rows = RowsByKey::new();
+        let shape = self.shape;
         let collect = |row: &Row, key_hash, row_hash| {
             if buckets.contains(&(key_hash as usize % BUCKETS)) {
                 let key = shape.key_text(row);
@@ -197,7 +201,9 @@ impl Scan<'_> {
 
     async fn for_each(&mut self, mut visit: impl FnMut(&Row, u64, u64)) -> Result<(), Error> {
         let mut rows = self.side.rows(self.table, &self.shape.offsets)?;
-        let (mut buffers, mut count, mut due) = (Default::default(), 0, Instant::now());
+        let mut buffers = Default::default();
+        let mut count = 0;
+        let mut due = Instant::now();
         let step =
             self.rate.map_or(Duration::ZERO, |rate| Duration::from_secs(STEP_ROWS.into()) / rate.get());
         while let Some(row) = rows.next().await? {

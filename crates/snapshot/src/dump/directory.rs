@@ -70,7 +70,8 @@ impl BackupDirectory {
     }
 
     fn create_in_bucket(location: &Location, bucket: Bucket) -> Result<Self, Error> {
-        let (path, host) = (location.path(), hostname().unwrap_or_default());
+        let path = location.path();
+        let host = hostname().unwrap_or_default();
         let owner = format!("reparo backup, process {} on {host}", std::process::id());
         let lock = bucket.lock(&owner).map_err(output_error(path))?;
         leftovers(location)?.iter().try_for_each(|name| bucket.delete(name)).map_err(output_error(path))?;
@@ -134,7 +135,8 @@ impl BackupDirectory {
             self.write_definition(format!("{}-schema-create.sql", file_name(database)), &statement)?;
         }
         for SourceTable { definition, create_statement, .. } in tables {
-            let (schema, name) = (&definition.schema, &definition.table.name);
+            let schema = &definition.schema;
+            let name = &definition.table.name;
             let file = format!("{}.{}-schema.sql", file_name(schema), file_name(name));
             self.write_definition(file, create_statement)?;
         }
@@ -230,7 +232,8 @@ mod tests {
     fn in_a_bucket_only_an_incomplete_backup_is_replaced() {
         let store = binlog_testkit::S3Server::start();
         let location = |prefix| Location::new(store.url(prefix).as_ref()).unwrap();
-        let (backup, other) = (location("backups/monday"), location("other"));
+        let backup = location("backups/monday");
+        let other = location("other");
         BackupDirectory::create(&backup).unwrap().write("d.a%2Eb-schema.sql", "x").unwrap();
         assert!(binlog_range::Backup::read(&backup.full_path()).is_err());
         let next = BackupDirectory::create(&backup).unwrap();

@@ -65,7 +65,9 @@ impl Fill {
     pub async fn run(&self, tables: &[TablePair]) -> Result<Vec<Doubt>, Error> {
         let mut session = Session::open(&self.destination).await.map_err(Error::copy)?;
         let progress = ProgressTable::create(&mut session, &self.own_schema, self.snapshot).await?;
-        let (mut parts, mut open_parts, mut rows) = (Vec::new(), Vec::new(), 0);
+        let mut parts = Vec::new();
+        let mut open_parts = Vec::new();
+        let mut rows = 0;
         for table in tables {
             let of_table = Part::all_of(table, &self.columns(&mut session, table).await?);
             for part in &of_table {
@@ -126,10 +128,12 @@ impl Fill {
     ) -> Result<(), Error> {
         let readers = parts.len().min(writers).min(MAX_READERS);
         let (sender, receiver) = mpsc::channel(MAX_READERS);
-        let (parts, receiver) = (Arc::new(Mutex::new(parts)), Arc::new(tokio::sync::Mutex::new(receiver)));
+        let parts = Arc::new(Mutex::new(parts));
+        let receiver = Arc::new(tokio::sync::Mutex::new(receiver));
         let mut tasks = JoinSet::new();
         for sender in std::iter::repeat_n(sender, readers) {
-            let (fill, parts) = (self.clone(), Arc::clone(&parts));
+            let fill = self.clone();
+            let parts = Arc::clone(&parts);
             tasks.spawn(async move {
                 let mut reader = SnapshotReader::connect_at(&fill.source, fill.snapshot).await?;
                 let next_part = || parts.lock().pop();
@@ -207,7 +211,8 @@ async fn check(
     table: &TablePair,
     parts: &[Arc<Part>],
 ) -> Result<Option<String>, Error> {
-    let (mut expected, mut warning) = (0, None);
+    let mut expected = 0;
+    let mut warning = None;
     for part in parts {
         let done = progress.read(session, part.id).await?;
         expected += done.total.unwrap_or(done.rows() + 1);

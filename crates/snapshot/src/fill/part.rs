@@ -50,7 +50,8 @@ impl Part {
     /// The query for the rows after `done`. Its last column is the row's handle, if that is an integer. TiKV stores rows
     /// by their handle, so TiDB need not sort: <https://docs.pingcap.com/tidb/stable/clustered-indexes/>.
     fn query(&self, done: &Done) -> String {
-        let (schema, table) = (&self.table.source.schema, &self.table.source.table);
+        let schema = &self.table.source.schema;
+        let table = &self.table.source.table;
         let handle = match table.primary_key().filter(|_| table.pk_is_handle || table.is_common_handle) {
             Some(key) => key
                 .columns
@@ -83,7 +84,9 @@ impl Part {
         batches: &Sender<ReadRows>,
     ) -> Result<(), Error> {
         let mut stream = reader.stream(self.query(done));
-        let (mut rows, mut bytes, mut number) = (Vec::new(), 0, done.first_missing);
+        let mut rows = Vec::new();
+        let mut bytes = 0;
+        let mut number = done.first_missing;
         while let Some(row) = stream.next().await? {
             let is_done = done.has(number);
             if bytes >= BATCH_BYTES || is_done && !rows.is_empty() {

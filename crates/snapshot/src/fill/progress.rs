@@ -86,7 +86,8 @@ impl ProgressTable {
     }
 
     pub(super) async fn read(&self, session: &mut Session, part: i64) -> Result<Done, Error> {
-        let (mut done, mut from) = (Done::default(), 0);
+        let mut done = Done::default();
+        let mut from = 0;
         loop {
             let sql = format!(
                 "SELECT first_row, row_count, last_handle, is_last, warning FROM {} \

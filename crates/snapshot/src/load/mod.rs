@@ -58,7 +58,8 @@ impl Load<'_> {
     /// Loads everything that earlier runs have not loaded, and counts the rows. The caller must keep other loads away, and
     /// has called [`LoadTable::save_start`] in this run or an earlier one.
     pub async fn run(&self, table: &mut LoadTable) -> Result<(), Error> {
-        let (backup, started_at) = (self.backup, Instant::now());
+        let backup = self.backup;
+        let started_at = Instant::now();
         let names = backup
             .files
             .tables
@@ -104,7 +105,8 @@ impl Load<'_> {
         let committed = Arc::new(CommittedFiles::new(&loaded));
         let files = Arc::new(FilesToRead::new(Arc::clone(backup), columns, self.form.clone(), loaded));
         // Earlier runs have loaded the first bytes, so they say nothing about the speed.
-        let (start, total) = (files.bytes_read.load(Ordering::Relaxed), backup.bytes());
+        let start = files.bytes_read.load(Ordering::Relaxed);
+        let total = backup.bytes();
         let mut progress = Progress::start(start, total);
         let destination = with_time_zone(self.destination, backup.time_zone.as_deref());
         let (sender, receiver) = mpsc::channel(workers);
@@ -116,7 +118,8 @@ impl Load<'_> {
         }
         drop(receiver);
         for _ in 0..workers.min(MAX_READERS) {
-            let (files, sender) = (Arc::clone(&files), sender.clone());
+            let files = Arc::clone(&files);
+            let sender = sender.clone();
             tokio::task::spawn_blocking(move || files.read(&sender));
         }
         drop(sender);

@@ -91,7 +91,8 @@ impl FilesToRead {
         }
         let no_batches = BTreeMap::new();
         let loaded = self.loaded.batches.get(&file).unwrap_or(&no_batches);
-        let (mut number, mut rows) = (0, 0);
+        let mut number = 0;
+        let mut rows = 0;
         while let Some(batch) = reader.next_batch()? {
             rows += batch.rows;
             if !loaded.contains_key(&number) {

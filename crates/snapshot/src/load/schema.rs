@@ -74,13 +74,11 @@ impl<'a> SchemaWriter<'a> {
         let mut created = HashSet::new();
         for object in backup.files.other_objects.iter().filter(|object| object.is_sequence) {
             let database = &renamed(self.new_name, &object.database);
-            let (name, failed) = (
-                format!("{}.{}", backtick(database), backtick(&object.name)),
-                |source: binlog_database::Error| Error::LoadFailed {
-                    object: object.name.clone(),
-                    source: source.into(),
-                },
-            );
+            let name = format!("{}.{}", backtick(database), backtick(&object.name));
+            let failed = |source: binlog_database::Error| Error::LoadFailed {
+                object: object.name.clone(),
+                source: source.into(),
+            };
             if !self.mapper.session().has_sequences() {
                 self.omit(format!(
                     "the sequence {name} is not created, because the destination has no sequences"
@@ -163,7 +161,8 @@ impl<'a> SchemaWriter<'a> {
 fn in_order_of_use(objects: &[OtherObject]) -> Vec<&OtherObject> {
     let names = |object: &OtherObject| tokens(&object.statement).filter_map(|token| token.name()).collect();
     let names: Vec<HashSet<String>> = objects.iter().map(names).collect();
-    let (mut sorted, mut is_visited) = (Vec::with_capacity(objects.len()), vec![false; objects.len()]);
+    let mut sorted = Vec::with_capacity(objects.len());
+    let mut is_visited = vec![false; objects.len()];
     (0..objects.len()).for_each(|index| visit(index, objects, &names, &mut is_visited, &mut sorted));
     sorted
 }

@@ -63,7 +63,8 @@ impl SelectedBackup {
             return Ok(given);
         }
         let backup = Arc::clone(self);
-        let (bytes_read, total) = (Arc::new(AtomicU64::new(0)), ByteSize(backup.bytes()));
+        let bytes_read = Arc::new(AtomicU64::new(0));
+        let total = ByteSize(backup.bytes());
         let counter = Arc::clone(&bytes_read);
         let (sender, mut result) = tokio::sync::oneshot::channel();
         // Not a task of the runtime, which would wait for it after a signal.

@@ -45,7 +45,8 @@ fn options(seed: u64) -> Options {
 /// The transactions that all pumps received: each prewrite with its commit_ts, in order of commit_ts. Also
 /// the number of rollbacks.
 fn joined(pumps: &[FakePump]) -> (Vec<(Binlog, i64)>, usize) {
-    let (mut stream, mut rollbacks) = (Vec::new(), 0);
+    let mut stream = Vec::new();
+    let mut rollbacks = 0;
     for pump in pumps {
         let writes = pump.state.lock().writes.clone();
         let mut open = BTreeMap::new();
@@ -141,7 +142,8 @@ fn replay(pumps: &[FakePump], through: u64) -> Replica {
         if commit_ts as u64 > through {
             break;
         }
-        let (start, commit) = (StartTs::new(prewrite.start_ts as u64), CommitTs::new(commit_ts as u64));
+        let start = StartTs::new(prewrite.start_ts as u64);
+        let commit = CommitTs::new(commit_ts as u64);
         match interpreter.interpret(start, commit, &prewrite_body(&prewrite)).unwrap() {
             Interpreted::Event(event) => replica.apply(event),
             other => panic!("{prewrite:?} is {other:?}"),

@@ -49,7 +49,8 @@ pub(crate) async fn open(
     let bucket = Bucket::open(&archive.url).map_err(|error| Error::Archive(error.into()))?;
     let history = history.with_archive(&bucket, &data_dir.empty_archive_cache()?);
     let is_first_use = history.last_archived_range().is_none();
-    let (connecting, owner) = (history.clone(), owner(data_dir.path()));
+    let connecting = history.clone();
+    let owner = owner(data_dir.path());
     let mut connection = in_thread(move || Archiver::connect(&connecting, &owner, now));
     match timeout(START_TIMEOUT, &mut connection).await {
         Ok(Ok(Err(error))) if is_first_use && !error.is_transient() => return Err(Error::Archive(error)),
@@ -116,7 +117,8 @@ async fn upload_with_retries(context: &SharedContext, settings: &ArchiveSettings
             backoff.reset();
         }
         sleep(backoff.next_pause()).await;
-        let (history, owner) = (context.history.clone(), owner(&context.settings.data_dir));
+        let history = context.history.clone();
+        let owner = owner(&context.settings.data_dir);
         connection = in_thread(move || Archiver::connect(&history, &owner, started_at));
     }
 }
@@ -132,7 +134,8 @@ async fn upload_segments(
     let control = &context.archive;
     let delay = u64::try_from(SCHEMA_DELAY.min(settings.interval).as_millis()).unwrap_or(0);
     loop {
-        let (store, is_closing) = (context.store.clone(), control.is_closing.load(Ordering::Acquire));
+        let store = context.store.clone();
+        let is_closing = control.is_closing.load(Ordering::Acquire);
         let upload = Upload {
             expires_through: *control.expires_through.lock(),
             through: store.watermark().ts().minus_millis(delay).into(),

@@ -37,7 +37,8 @@ pub(super) fn decode_error(payload: &[u8]) -> Option<String> {
 fn read_field(rest: &mut &[u8]) -> Result<(), String> {
     let tag = read_varint(rest)?;
     // The original reads the field number as a signed number of 32 bits.
-    let (number, wire_type) = ((tag >> 3) as i32, tag & 7);
+    let number = (tag >> 3) as i32;
+    let wire_type = tag & 7;
     if wire_type == GROUP_END {
         return Err("proto: Binlog: wiretype end group for non-group".to_owned());
     }
@@ -56,7 +57,8 @@ fn read_field(rest: &mut &[u8]) -> Result<(), String> {
 
 /// Skips one value. Skips a group with everything inside it.
 fn skip_value(rest: &mut &[u8], wire_type: u64) -> Result<(), String> {
-    let (mut wire_type, mut depth) = (wire_type, 0u64);
+    let mut wire_type = wire_type;
+    let mut depth = 0u64;
     loop {
         match wire_type {
             VARINT => drop(read_varint(rest)?),

@@ -51,7 +51,8 @@ impl Request {
         };
         let binlog = Binlog::decode(payload.clone()).map_err(undecodable)?;
         let tp = BinlogType::try_from(binlog.tp).map_err(|_| InvalidBinlog::UnknownType(binlog.tp))?;
-        let (start, commit) = (binlog.start_ts, binlog.commit_ts);
+        let start = binlog.start_ts;
+        let commit = binlog.commit_ts;
         let bad_timestamps = |binlog_type| Err(InvalidBinlog::Timestamps(binlog_type, start, commit));
         if start == 0 && commit == 0 {
             return Ok(match tp {

@@ -145,8 +145,10 @@ impl ScanStream {
     /// Reads one batch. None if no reader is open.
     async fn read_batch(&mut self) -> Result<Option<wire::ScanResponse>, Status> {
         let Some(reader) = &mut self.reader else { return Ok(None) };
-        let (through, max_bytes) = (reader.through, self.batch_bytes);
-        let (table_filter, store) = (self.table_filter.clone(), self.context.store.clone());
+        let through = reader.through;
+        let max_bytes = self.batch_bytes;
+        let table_filter = self.table_filter.clone();
+        let store = self.context.store.clone();
         let mut skips_transaction = self.skips_transaction;
         let read = move |scan: &mut HistoryScan| {
             let mut batch = scan.next_batch(max_bytes)?;

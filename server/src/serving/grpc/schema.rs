@@ -41,8 +41,10 @@ pub(super) async fn read(
     tables: Option<TableFilter>,
 ) -> Result<Responses<wire::SelectedSchemaResponse>, Status> {
     wait_for_history(context, request).await?;
-    let (shared, store) = (context.clone(), context.store.clone());
-    let (after, needed_job) = (SchemaVersion(request.after_version), request.need_job);
+    let shared = context.clone();
+    let store = context.store.clone();
+    let after = SchemaVersion(request.after_version);
+    let needed_job = request.need_job;
     let base = (SchemaVersion(request.base_version), CommitTs::new(request.base_ts));
     // Read the version first, so that the objects include everything up to it.
     let complete = store.schema_version();
@@ -134,7 +136,8 @@ async fn find_missing(
         return Ok(Some(MissingHistory::Version(request.need_version)));
     }
     if request.need_job > 0 {
-        let (store, job) = (store.clone(), request.need_job);
+        let store = store.clone();
+        let job = request.need_job;
         let job_entries = reader::run_blocking(move || store.schema_object(ObjectKind::Job as u8, job))
             .await
             .map_err(|e| e.into_status())?
@@ -151,7 +154,8 @@ fn next_response(
     entries: &mut impl Iterator<Item = Result<SchemaEntry, Status>>,
     complete: SchemaVersion,
 ) -> Result<Response, Status> {
-    let (mut response, mut bytes) = (Response { complete_version: complete.0, ..Response::default() }, 0);
+    let mut response = Response { complete_version: complete.0, ..Response::default() };
+    let mut bytes = 0;
     while bytes < BATCH_BYTES
         && let Some(entry) = entries.next().transpose()?
     {
@@ -212,7 +216,8 @@ mod tests {
         use ObjectKind::{EnforcedIndexes, Job, Table};
         let object = |kind: ObjectKind, id, version, made, dropped| {
             let json = if dropped { bytes::Bytes::new() } else { format!("{id}@{version}").into() };
-            let (kind, finished_ts) = (kind as i32, made);
+            let kind = kind as i32;
+            let finished_ts = made;
             let object =
                 SchemaObject { kind, id, schema_version: version, finished_ts, json, dropped, parent_id: 1 };
             encode_entry(&object).unwrap()

@@ -44,7 +44,8 @@ impl StoreService {
 
     /// Refuses a scan that needs tables which the pump has not captured.
     fn check_tables(&self, request: &Request<wire::ScanRequest>) -> Result<(), Status> {
-        let (captured, scan) = (&self.context.captured_tables, request.get_ref());
+        let captured = &self.context.captured_tables;
+        let scan = request.get_ref();
         match request.metadata().get(CapturedTables::CHECKED) {
             _ if captured.is_everything() => Ok(()),
             Some(incarnation) if *incarnation == self.context.store.incarnation().to_string() => Ok(()),
@@ -96,7 +97,8 @@ impl Service for StoreService {
         if request.metadata().contains_key(known_pumps::NEW_PUMP_KEY) {
             known_pumps::record_now(&self.context).await;
         }
-        let (store, lacks_tables) = (&self.context.store, !self.context.captured_tables.is_everything());
+        let store = &self.context.store;
+        let lacks_tables = !self.context.captured_tables.is_everything();
         Ok(Response::new(wire::HelloResponse {
             cluster_id: self.context.cluster.0,
             node_id: self.context.node.id().to_string(),
@@ -139,7 +141,8 @@ impl Service for StoreService {
     ) -> Result<Response<wire::DuplicatesResponse>, Status> {
         let request = request.into_inner();
         self.check_cluster(request.cluster_id)?;
-        let (index, range) = (self.context.history.index().clone(), request.range.unwrap_or_default().into());
+        let index = self.context.history.index().clone();
+        let range = request.range.unwrap_or_default().into();
         let ranges = reader::run_blocking(move || possible_duplicates(&index, range))
             .await
             .map_err(|e| e.into_status())?;
@@ -167,7 +170,8 @@ impl Service for StoreService {
         let history = self.context.history.clone();
         let limits = limits(&self.context.settings);
         let response = reader::run_blocking(move || {
-            let (store, snapshot) = (history.store(), history.snapshot());
+            let store = history.store();
+            let snapshot = history.snapshot();
             let unresolved = store.unresolved(MAX_LISTED_UNRESOLVED);
             let mut pending_start_ts: Vec<u64> = unresolved.iter().map(|p| p.start_ts.raw()).collect();
             pending_start_ts.sort_unstable();
@@ -202,7 +206,8 @@ impl Service for StoreService {
             .map(schema::encode_entry)
             .collect::<Result<Vec<_>, _>>()
             .map_err(Status::invalid_argument)?;
-        let (store, complete) = (self.context.store.clone(), SchemaVersion(request.complete_version));
+        let store = self.context.store.clone();
+        let complete = SchemaVersion(request.complete_version);
         reader::run_blocking(move || store.put_schema(entries, complete))
             .await
             .map_err(|e| e.into_status())?

@@ -114,7 +114,8 @@ async fn capture(
             }
             advanced_at = Instant::now();
         } else {
-            let (waits_for, seconds) = (capture.waits_for(), advanced_at.elapsed().as_secs());
+            let waits_for = capture.waits_for();
+            let seconds = advanced_at.elapsed().as_secs();
             tracing::warn!(seconds, watermark = %position, waits_for, "the capture does not advance");
             *context.capture_problem.lock() = Some(format!("it waits for {waits_for}"));
         }

@@ -26,7 +26,8 @@ pub(crate) async fn check_replicas(
             && pump.captured_tables() != label(tables).as_deref()
     };
     let Some(pump) = pumps.iter().find(differs) else { return Ok(()) };
-    let (id, theirs) = (&pump.node_id, pump.captured_tables().unwrap_or("all tables"));
+    let id = &pump.node_id;
+    let theirs = pump.captured_tables().unwrap_or("all tables");
     Err(Error::Config(format!(
         "replicas must capture the same tables, but pump {id} captures {theirs}, and this one {tables}. To change them, stop all pumps first. If {id} is dead, run: binlogctl update-pump -node-id {id} -state paused"
     )))

@@ -227,7 +227,8 @@ mod tests {
     #[tokio::test]
     async fn an_expired_lock_is_left_alone_while_its_tidb_may_wait() {
         let cluster = FakeCluster::without_etcd().unwrap();
-        let (outcomes, waiting) = (outcomes(&cluster).await, prewrite(at(1_000)));
+        let outcomes = outcomes(&cluster).await;
+        let waiting = prewrite(at(1_000));
         cluster.set_txn("k", waiting.start_ts, Outcome::Locked { ttl_ms: 3_000 });
         let ask =
             async |now| outcomes.query_status(&waiting, b"k", CommitTs::ZERO, now, false).await.unwrap();
@@ -242,7 +243,8 @@ mod tests {
         let outcomes = outcomes(&cluster).await;
         let start_ts = StartTs::from(at(1_000));
         let ask = async |key: &str, watermark: Ts| {
-            let (prewrite, watermark) = (prewrite(at(1_000)), CommitTs::from(watermark));
+            let prewrite = prewrite(at(1_000));
+            let watermark = CommitTs::from(watermark);
             outcomes.query_status(&prewrite, key.as_bytes(), watermark, at(9_000), true).await.unwrap()
         };
         let through = CommitTs::from(at(5_000));

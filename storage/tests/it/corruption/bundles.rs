@@ -77,7 +77,8 @@ fn corrupt_commits_stop_the_watermark_of_a_read_only_store() {
     store.flush().unwrap();
     write_together(&store, [110, 120].map(prewrite).to_vec()).unwrap();
     let with_extra = |start, at, extra: &'static [u8]| {
-        let (start_ts, commit_ts) = (StartTs::new(start), CommitTs::new(at));
+        let start_ts = StartTs::new(start);
+        let commit_ts = CommitTs::new(at);
         Write::Commit(Commit { start_ts, commit_ts, extra: Bytes::from_static(extra) })
     };
     // One commit has an extra in the corrupt body. The other one is complete in the directory.

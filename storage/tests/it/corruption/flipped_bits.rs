@@ -34,7 +34,8 @@ fn files(dir: &Path) -> Vec<PathBuf> {
 /// Everything but the records.
 fn facts(store: &Store) -> Result<String, Error> {
     let unresolved: Vec<_> = store.unresolved(9).into_iter().map(|prewrite| prewrite.start_ts).collect();
-    let (schema, meta) = (store.schema(SchemaVersion(-1))?, store.get_meta("oracle")?);
+    let schema = store.schema(SchemaVersion(-1))?;
+    let meta = store.get_meta("oracle")?;
     Ok(format!(
         "{:?}",
         (store.uuid(), store.safe_point(), store.watermark(), store.gaps(), unresolved, schema, meta)
@@ -72,7 +73,8 @@ fn a_flipped_bit_in_any_file_never_changes_a_result() {
     let mut outcomes = BTreeMap::new();
     for file in files(original.path()) {
         for _ in 0..rounds(2) {
-            let (dir, bit) = (copy_of(&original), random.random_range(0..bits(&file)));
+            let dir = copy_of(&original);
+            let bit = random.random_range(0..bits(&file));
             let name = file.file_name().unwrap().to_str().unwrap();
             flip_bit(&dir.path().join(name), bit);
             let place = format!("bit {bit} of {name}");

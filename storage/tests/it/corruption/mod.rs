@@ -67,7 +67,8 @@ fn newest(dir: &Path, extension: &str) -> PathBuf {
 fn store_with(dir: &Path, starts: impl Iterator<Item = u64>) -> Store {
     // Without a flush, everything stays in one file of the write-ahead log.
     let mut large = options();
-    (large.tuning.log_file_bytes, large.tuning.prewrite_flush_bytes) = (1 << 20, 1 << 20);
+    large.tuning.log_file_bytes = 1 << 20;
+    large.tuning.prewrite_flush_bytes = 1 << 20;
     let store = Store::open(dir, large).unwrap();
     for start in starts {
         store.write(prewrite(start)).unwrap();

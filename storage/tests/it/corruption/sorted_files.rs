@@ -125,7 +125,8 @@ fn a_damaged_block_hides_no_other_large_record() {
     const FRAGMENT: usize = 40 << 10;
     let mut payload = vec![0; 4 * FRAGMENT];
     StdRng::seed_from_u64(1).fill(&mut payload[..]);
-    let (dir, mut options) = (quick_dir(), options());
+    let dir = quick_dir();
+    let mut options = options();
     options.tuning = Tuning { fragment_bytes: FRAGMENT, ..Tuning::default() };
     let store = Store::open(dir.path(), options).unwrap();
     let commits_of_files = [[11, 21], [31, 41], [51, 61]];
@@ -184,8 +185,10 @@ fn a_pump_refuses_damaged_properties_unless_the_file_is_left_over() {
 
 #[test]
 fn an_exported_file_with_damaged_properties_is_refused() {
-    let (dir, copy) = (quick_dir(), quick_dir());
-    let (store, file) = (store_with(dir.path(), (10..100).step_by(10)), copy.path().join("segment"));
+    let dir = quick_dir();
+    let copy = quick_dir();
+    let store = store_with(dir.path(), (10..100).step_by(10));
+    let file = copy.path().join("segment");
     let exported = store.export(range(0, 91), usize::MAX, &file).unwrap().unwrap();
     overwrite_properties(&file);
     let opened = ImportedRecords::open(copy, &file, store.origin(), exported);

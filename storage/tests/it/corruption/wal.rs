@@ -74,7 +74,8 @@ fn a_hole_in_the_last_change_of_the_manifest_is_a_torn_end() {
     let dir = quick_dir();
     fixture::copy(&fixture::fixtures().join("format-3"), dir.path());
     let manifest = dir.path().join(std::fs::read_to_string(dir.path().join("CURRENT")).unwrap().trim());
-    let (mut bytes, offsets) = (std::fs::read(&manifest).unwrap(), entry_offsets(&manifest));
+    let mut bytes = std::fs::read(&manifest).unwrap();
+    let offsets = entry_offsets(&manifest);
     let last_entry = bytes[offsets[offsets.len() - 1]..].to_vec();
     bytes.resize((bytes.len() + 8).next_multiple_of(512), 0);
     bytes.extend(&last_entry);

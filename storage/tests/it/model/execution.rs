@@ -103,13 +103,15 @@ impl World {
                 }
             }
             Step::CommitAlone => {
-                let (start, at) = (self.next_ts(), self.next_ts());
+                let start = self.next_ts();
+                let at = self.next_ts();
                 self.store.write(commit(start, at)).unwrap();
                 self.missing.insert(at, start);
             }
             Step::PrewriteAfterAll(at) => {
                 barrier(&self.store);
-                let (safe_point, watermark) = (self.store.safe_point().raw(), self.store.watermark().raw());
+                let safe_point = self.store.safe_point().raw();
+                let watermark = self.store.watermark().raw();
                 let known: Vec<_> =
                     self.missing.range(safe_point + 1..).map(|(at, start)| (*at, *start)).collect();
                 if let Some(at) = pick(at, known.len()) {
@@ -125,7 +127,8 @@ impl World {
                 }
             }
             Step::Reserve => {
-                let (start, at) = (self.next_ts(), self.next_ts());
+                let start = self.next_ts();
+                let at = self.next_ts();
                 self.reserved.push((start, at));
             }
             Step::SendReserved(at) => {
@@ -149,7 +152,8 @@ impl World {
                 while (self.tso..self.tso + 100).any(|at| self.is_taken(at)) {
                     self.tso += 100;
                 }
-                let (store, tso) = (&self.store, AtomicU64::new(self.tso));
+                let store = &self.store;
+                let tso = AtomicU64::new(self.tso);
                 let next = || tso.fetch_add(1, Ordering::SeqCst) + 1;
                 let write = || {
                     (0..5).map(|_| {

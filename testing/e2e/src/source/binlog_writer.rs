@@ -99,7 +99,8 @@ impl BinlogWriter {
                 _ => self.oracle.now().await?.raw(),
             };
             binlog.commit_ts = commit_ts as i64;
-            (binlog.tp, binlog.prewrite_value) = (BinlogType::Commit as i32, None);
+            binlog.tp = BinlogType::Commit as i32;
+            binlog.prewrite_value = None;
             last = Some(commit_ts);
         }
         try_join_all(binlogs.iter().rev().map(|(pump, binlog)| self.write(pump.clone(), binlog))).await?;
@@ -139,7 +140,8 @@ impl BinlogWriter {
         let pump = self.pump().context("no pump")?;
         self.write(pump.clone(), &binlog).await?;
         let commit_ts = self.oracle.now().await?;
-        (binlog.tp, binlog.commit_ts) = (BinlogType::Commit as i32, commit_ts.as_i64());
+        binlog.tp = BinlogType::Commit as i32;
+        binlog.commit_ts = commit_ts.as_i64();
         self.write(pump, &binlog).await?;
         Ok(commit_ts.raw())
     }

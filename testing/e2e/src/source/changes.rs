@@ -86,7 +86,8 @@ fn swap_values(live: &mut LiveTable, rng: &mut SmallRng, out: &mut Vec<Mutation>
             .map(|(at, (a, b))| if key(at) { a.clone() } else { b.clone() })
             .collect()
     };
-    let (to_first, to_second) = (exchanged(&first, &second), exchanged(&second, &first));
+    let to_first = exchanged(&first, &second);
+    let to_second = exchanged(&second, &first);
     if one == two || to_first == first {
         return Ok(());
     }
@@ -174,7 +175,8 @@ fn insert_many(live: &mut LiveTable, rng: &mut SmallRng, out: &mut Vec<Mutation>
 
 /// Deletes or updates all rows, or every second one.
 fn change_many(live: &mut LiveTable, rng: &mut SmallRng, out: &mut Vec<Mutation>) -> anyhow::Result<()> {
-    let (deleting, step) = (rng.random_bool(0.5), rng.random_range(1..3));
+    let deleting = rng.random_bool(0.5);
+    let step = rng.random_range(1..3);
     let handles: Vec<i64> = live.rows.keys().copied().step_by(step).collect();
     for handle in handles {
         let Some(before) = live.rows.get(&handle).cloned() else { continue };

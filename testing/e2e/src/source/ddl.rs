@@ -57,8 +57,11 @@ impl Source {
     }
 
     pub(super) async fn create_database(&mut self) -> anyhow::Result<()> {
-        let (id, name, version) = (self.id(), self.name("db"), self.next_version());
-        let (charset, collate) = ("utf8mb4".to_owned(), "utf8mb4_bin".to_owned());
+        let id = self.id();
+        let name = self.name("db");
+        let version = self.next_version();
+        let charset = "utf8mb4".to_owned();
+        let collate = "utf8mb4_bin".to_owned();
         let database = Database { id, name, charset, collate, version };
         let query = format!("CREATE DATABASE `{}`;", database.name);
         self.run_on_database(&database, job_type::CREATE_SCHEMA, query).await?;
@@ -78,7 +81,9 @@ impl Source {
     async fn create_table(&mut self) -> anyhow::Result<()> {
         let at = self.rng.random_range(0..self.databases.len());
         let Some(database) = self.databases.get(at).cloned() else { return Ok(()) };
-        let (id, name, version) = (TableId(self.id()), self.name("t"), self.next_version());
+        let id = TableId(self.id());
+        let name = self.name("t");
+        let version = self.next_version();
         let mut live = LiveTable::new(&database.name, random_table(&mut self.rng, id, &name, version));
         let ids = [self.id(), self.id(), self.id()];
         if self.rng.random_bool(0.7) && !self.has_real_ddl_texts {
@@ -99,7 +104,8 @@ impl Source {
     }
 
     async fn truncate(&mut self, at: usize) -> anyhow::Result<()> {
-        let (id, version) = (TableId(self.id()), self.next_version());
+        let id = TableId(self.id());
+        let version = self.next_version();
         self.alter(at, job_type::TRUNCATE_TABLE, "TRUNCATE TABLE", |live| {
             live.rows.clear();
             let table = Table { id, ..live.table.clone() };
@@ -120,7 +126,8 @@ impl Source {
     /// Exchanges the names of two tables, with three renames.
     async fn exchange_names(&mut self, at: usize) -> anyhow::Result<()> {
         let Some(one) = self.tables.get(at) else { return Ok(()) };
-        let (database, first) = (one.database.clone(), one.table.name.clone());
+        let database = one.database.clone();
+        let first = one.table.name.clone();
         let other = self.tables.iter().position(|t| t.database == database && t.table.name != first);
         let Some(other) = other else { return Ok(()) };
         let second = self.tables.get(other).map(|t| t.table.name.clone()).unwrap_or_default();
@@ -132,7 +139,8 @@ impl Source {
     }
 
     async fn add_column(&mut self, at: usize) -> anyhow::Result<()> {
-        let (name, version) = (self.name("added"), self.next_version());
+        let name = self.name("added");
+        let version = self.next_version();
         let Some(live) = self.tables.get_mut(at) else { return Ok(()) };
         live.last_column += 1;
         let (column, value) = added_column(&mut self.rng, live.last_column, &name);
@@ -166,7 +174,8 @@ impl Source {
     }
 
     async fn add_index(&mut self, at: usize) -> anyhow::Result<()> {
-        let (name, unique) = (self.name("i"), self.rng.random_bool(0.5));
+        let name = self.name("i");
+        let unique = self.rng.random_bool(0.5);
         let Some(live) = self.tables.get(at) else { return Ok(()) };
         let Some(index) = random_index(&mut self.rng, &live.table, &name, unique) else { return Ok(()) };
         // The model only knows how letters compare in a collation.
@@ -239,7 +248,8 @@ impl Source {
             let mut table = live.table.clone();
             if let Some(column) = table.columns.get_mut(place) {
                 if column.ty.tp == tp::LONG {
-                    (column.ty.tp, column.ty.flen) = (tp::LONGLONG, 20);
+                    column.ty.tp = tp::LONGLONG;
+                    column.ty.flen = 20;
                 } else {
                     column.ty.flen += 10;
                 }
@@ -293,7 +303,9 @@ impl Source {
 
     /// Adds, drops and renames a column in a single DDL.
     async fn change_several_columns(&mut self, at: usize) -> anyhow::Result<()> {
-        let (added, renamed, version) = (self.name("added"), self.name("renamed"), self.next_version());
+        let added = self.name("added");
+        let renamed = self.name("renamed");
+        let version = self.next_version();
         let Some(live) = self.tables.get_mut(at) else { return Ok(()) };
         let unindexed =
             |c: &&Column| !live.table.indexes.iter().any(|i| i.columns.iter().any(|p| p.offset == c.offset));
@@ -321,7 +333,8 @@ impl Source {
         let Some(database) = self.database_of(at) else { return Ok(()) };
         let Some(table) = self.tables.get(at).map(|live| live.table.clone()) else { return Ok(()) };
         let query = format!("ALTER TABLE `{}`.`{}` ADD UNIQUE INDEX (…);", database.name, table.name);
-        let (kind, table_id) = (job_type::ADD_INDEX, table.id);
+        let kind = job_type::ADD_INDEX;
+        let table_id = table.id;
         let job = Job {
             kind,
             database: &database,
@@ -343,7 +356,8 @@ impl Source {
         if count == 0 {
             return Ok(());
         }
-        let (place, dropping) = (self.rng.random_range(0..count), count > 1 && self.rng.random_bool(0.3));
+        let place = self.rng.random_range(0..count);
+        let dropping = count > 1 && self.rng.random_bool(0.3);
         let (kind, query) = if dropping {
             (job_type::DROP_TABLE_PARTITION, "ALTER TABLE … DROP PARTITION")
         } else {
@@ -386,14 +400,16 @@ impl Source {
     ) -> anyhow::Result<()> {
         let Some(database) = self.database_of(at) else { return Ok(()) };
         let Some(live) = self.tables.get_mut(at) else { return Ok(()) };
-        let (id, before) = (live.table.id, live.table.clone());
+        let id = live.table.id;
+        let before = live.table.clone();
         change(live);
         let table = live.table.clone();
         let query = match self.has_real_ddl_texts {
             true => sql_text::change_table(&database.name, &before, &table),
             false => format!("{query} `{}`.`{}`;", database.name, table.name),
         };
-        let (database, table) = (&database, Some(&table));
+        let database = &database;
+        let table = Some(&table);
         self.run(Job {
             kind,
             database,

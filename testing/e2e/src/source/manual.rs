@@ -24,7 +24,8 @@ impl Source {
         if self.databases.is_empty() {
             self.create_database().await?;
         }
-        let (id, version) = (TableId(self.id()), self.next_version());
+        let id = TableId(self.id());
+        let version = self.next_version();
         let table = build(id, version);
         let table = Table { json: table_json(&table).into(), ..table };
         let database = self.databases[0].clone();

@@ -201,7 +201,8 @@ impl Source {
 
     /// Runs a DDL job on a database.
     async fn run_on_database(&mut self, database: &Database, kind: u8, query: String) -> anyhow::Result<()> {
-        let (table, table_id) = (None, TableId(0));
+        let table = None;
+        let table_id = TableId(0);
         let job = Job { kind, database, makes_database: true, table, table_id, query, done: true, offset: 0 };
         self.run(job).await
     }

@@ -42,7 +42,8 @@ fn json(table: &Table, partitions: &[Partition]) -> Vec<u8> {
         return plain;
     }
     let definitions = partitions.iter().map(|partition| {
-        let (name, bound) = (format!("p{}", partition.id), partition.less_than);
+        let name = format!("p{}", partition.id);
+        let bound = partition.less_than;
         let bound = bound.map_or("MAXVALUE".to_owned(), |bound| bound.to_string());
         serde_json::json!({ "id": partition.id, "name": { "O": name, "L": name }, "less_than": [bound] })
     });
@@ -56,8 +57,10 @@ fn json(table: &Table, partitions: &[Partition]) -> Vec<u8> {
 impl LiveTable {
     pub(super) fn new(database: &str, table: Table) -> Self {
         let last_column = table.columns.len() as i64;
-        let (rows, unique_values) = (BTreeMap::new(), HashMap::new());
-        let (database, partitions) = (database.to_owned(), Vec::new());
+        let rows = BTreeMap::new();
+        let unique_values = HashMap::new();
+        let database = database.to_owned();
+        let partitions = Vec::new();
         LiveTable { database, table, rows, unique_values, next_handle: 0, last_column, partitions }
     }
 
@@ -76,7 +79,8 @@ impl LiveTable {
     /// Deletes the rows of a partition.
     pub(super) fn clear_partition(&mut self, at: usize) {
         let bound = |at: usize| self.partitions.get(at).and_then(|partition| partition.less_than);
-        let (from, to) = (at.checked_sub(1).and_then(bound), bound(at));
+        let from = at.checked_sub(1).and_then(bound);
+        let to = bound(at);
         let gone = |handle: i64| from.is_none_or(|from| handle >= from) && to.is_none_or(|to| handle < to);
         self.rows.retain(|handle, _| !gone(*handle));
     }

@@ -226,7 +226,9 @@ impl Tidb {
     /// Sends the outcome in the background, until the pump acknowledges it or this server crashes.
     fn report(&self, prewritten: &Prewritten, outcome: BinlogType) {
         let binlog = Binlog { tp: outcome as i32, prewrite_value: None, ..prewritten.binlog.clone() };
-        let (tidb, pump, crashes) = (self.clone(), prewritten.pump, self.state.lock().crashes);
+        let tidb = self.clone();
+        let pump = prewritten.pump;
+        let crashes = self.state.lock().crashes;
         tokio::spawn(timeout(OUTCOME_TIMEOUT, async move {
             while !tidb.send(pump, &binlog).await && tidb.state.lock().crashes == crashes {
                 sleep(RETRY_PAUSE * 5).await;

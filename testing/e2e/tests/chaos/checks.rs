@@ -38,14 +38,16 @@ pub(crate) fn wait_for(
     goal: u64,
     position: impl Fn() -> u64,
 ) -> anyhow::Result<()> {
-    let (mut reached, mut since) = (0, Instant::now());
+    let mut reached = 0;
+    let mut since = Instant::now();
     loop {
         cluster.journal.check()?;
         let now = position();
         if now >= goal {
             return Ok(());
         } else if now > reached {
-            (reached, since) = (now, Instant::now());
+            reached = now;
+            since = Instant::now();
         } else if since.elapsed() > STALL_TIMEOUT {
             let output = last_lines(&cluster.nodes[&part].lock().output()?, 10);
             bail!(

@@ -75,7 +75,8 @@ impl Cluster {
         let tidb = runtime.block_on(Tidb::connect(Arc::clone(&fake), &url(Part::Pd), &pumps))?;
         let disks = Disks::new(folder, options);
         let nodes = nodes(folder, &disks, options.seed)?;
-        let (pd, pd_clock) = (Mutex::new(pd), AtomicI64::new(0));
+        let pd = Mutex::new(pd);
+        let pd_clock = AtomicI64::new(0);
         let cluster = Cluster { journal, relay, fake, pd, pd_clock, tidb, runtime, disks, nodes, databases };
         for pump in PUMPS {
             cluster.start_node(pump, &mut cluster.nodes[&pump].lock())?;
@@ -148,8 +149,10 @@ fn own_address(part: Part) -> anyhow::Result<SocketAddr> {
 
 fn nodes(folder: &Path, disks: &Disks, seed: u64) -> anyhow::Result<BTreeMap<Part, Mutex<Node>>> {
     let mut rng = SmallRng::seed_from_u64(seed ^ 0x51_7e);
-    let (workers, batch) = (rng.random_range(2..=16), [1, 20, 300][rng.random_range(0..3)]);
-    let (config, to) = (folder.join("drainer.toml"), Part::Replica.address());
+    let workers = rng.random_range(2..=16);
+    let batch = [1, 20, 300][rng.random_range(0..3)];
+    let config = folder.join("drainer.toml");
+    let to = Part::Replica.address();
     let syncer = format!("db-type = \"mysql\"\nworker-count = {workers}\ntxn-batch = {batch}");
     let to = format!("host = \"{}\"\nport = {}\nuser = \"{USER}\"\npassword = \"\"", to.ip(), to.port());
     fs::write(&config, format!("[syncer]\n{syncer}\n[syncer.to]\n{to}\n"))?;

@@ -98,7 +98,8 @@ impl Node {
 
     /// The output of the last run. Fails if a thread has panicked, because the program may survive that.
     pub(crate) fn output(&self) -> anyhow::Result<String> {
-        let (mut log, mut bytes) = (File::open(&self.log)?, Vec::new());
+        let mut log = File::open(&self.log)?;
+        let mut bytes = Vec::new();
         log.seek(SeekFrom::Start(self.log_offset))?;
         log.read_to_end(&mut bytes)?;
         let output = String::from_utf8_lossy(&bytes).into_owned();

@@ -173,7 +173,8 @@ impl Plan {
             Kind::Partition | Kind::OneWay | Kind::Delay => {
                 let peers =
                     if rng.random_bool(0.3) { part.peers() } else { vec![one_of(&part.peers(), rng)] };
-                let (both, outgoing) = (kind == Kind::Partition, rng.random_bool(0.5));
+                let both = kind == Kind::Partition;
+                let outgoing = rng.random_bool(0.5);
                 let from = peers.iter().filter(|_| both || outgoing).map(|peer| (part, *peer));
                 from.chain(peers.iter().filter(|_| both || !outgoing).map(|peer| (*peer, part))).collect()
             }

@@ -94,7 +94,8 @@ impl Links {
         let mut resets = self.resets.subscribe();
         let Ok(mut server) = connect(from, target).await else { return reset_on_close(&client) };
         let _ = (client.set_nodelay(true), server.set_nodelay(true));
-        let ((from_client, to_client), (from_server, to_server)) = (client.split(), server.split());
+        let (from_client, to_client) = client.split();
+        let (from_server, to_server) = server.split();
         let passing = async {
             tokio::try_join!(
                 self.pass(from_client, to_server, (from, to)),

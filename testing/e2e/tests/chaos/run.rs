@@ -72,14 +72,16 @@ impl Run {
     fn rounds(&'static self) -> anyhow::Result<String> {
         let Run { options, cluster, .. } = self;
         let mut plan = Plan::new(options.seed, options.kinds(), options.rate);
-        let (mut rounds, mut kills) = (0, 0);
+        let mut rounds = 0;
+        let mut kills = 0;
         let has_all_kills = |kills| options.kills.is_some_and(|wanted| kills >= wanted);
         // Only later restores have `-continue`. Without it, one that is killed just after its end would run again.
         self.is_writing.store(true, SeqCst);
         checks::wait_for(cluster, Part::Reparo, 1, || self.restored.load(SeqCst))?;
         loop {
             self.is_writing.store(true, SeqCst);
-            let (begun, mut lasting) = (Instant::now(), Vec::new());
+            let begun = Instant::now();
+            let mut lasting = Vec::new();
             while (begun.elapsed() < ROUND || !plan.has_had_each_kind()) && !has_all_kills(kills) {
                 self.wait_for_faults(&mut lasting, MAX_FAULTS - 1)?;
                 let fault = plan.next_fault();
@@ -157,7 +159,8 @@ impl Run {
     fn restore(&self) -> anyhow::Result<()> {
         let mut rng = SmallRng::seed_from_u64(self.options.seed ^ 0x4e_57);
         loop {
-            let (begun, restored) = (Instant::now(), self.restored.load(SeqCst));
+            let begun = Instant::now();
+            let restored = self.restored.load(SeqCst);
             let truth = truth(&self.source.lock());
             if truth.commit_ts > restored {
                 let mut flags = vec![["-memory=100KiB", "-memory=512MiB"][rng.random_range(0..2)]];

@@ -30,8 +30,10 @@ async fn replayed() -> (System, String) {
 async fn a_database_knows_who_changed_it() {
     let (_system, from) = replayed().await;
     let points = fixtures::points("seed").unwrap();
-    let (before, after) = (points["before_delete"].tso.raw(), points["before_drop"].tso.raw());
-    let (start, stop) = ((before + 1).to_string(), after.to_string());
+    let before = points["before_delete"].tso.raw();
+    let after = points["before_drop"].tso.raw();
+    let start = (before + 1).to_string();
+    let stop = after.to_string();
     let server = Mariadb::start().unwrap();
     let folder = tempfile::tempdir().unwrap();
     let file = format!("sqlite:{}", folder.path().join("restored.db").display());
@@ -127,7 +129,8 @@ async fn masked_columns_are_shown_nowhere() {
     let server = Mariadb::start().unwrap();
     let server_url = server.url();
     let points = fixtures::points("seed").unwrap();
-    let (start, stop) = (points["before_delete"].tso.to_string(), points["before_drop"].tso.to_string());
+    let start = points["before_delete"].tso.to_string();
+    let stop = points["before_drop"].tso.to_string();
     reparo(&["restore", "-from", &from, "-stop", &stop, "-into", &server_url, "-mask=*.*.name"]).unwrap();
     let range = ["-start", &start, "-stop", &stop, "-seen-tso", &stop, "-into", &server_url];
     let undo = [&["undo"][..], &range, &table].concat();

@@ -81,7 +81,8 @@ async fn a_backup_and_the_binlogs_after_it_restore_any_moment() {
     assert_same(&expected("t012"), &server.dump(&databases).unwrap(), &Comparison::exact());
 
     // The same through a bucket whose requests fail now and then.
-    let (store, selection) = (S3Server::start(), "-db=bank,churn");
+    let store = S3Server::start();
+    let selection = "-db=bank,churn";
     store.set_fault(S3Fault::FailEvery(7));
     let reparo =
         |args: &[&str]| output_of(Command::new(program("reparo")).args(args).output().unwrap()).unwrap();

@@ -66,7 +66,8 @@ async fn seed_is_replicated_and_restored_to_every_capture_point() {
 fn assert_undone(system: &System, server: &SqlServer, fixture: &str, from: &str, to: &str) {
     assert_restored_to(system, server, fixture, from);
     let points = fixtures::points(fixture).unwrap();
-    let (after, through) = (points[to].tso.raw(), points[from].tso.raw());
+    let after = points[to].tso.raw();
+    let through = points[from].tso.raw();
     let args = ["-after-tso", "-stop-tso", "-seen-tso"].into_iter().zip([after, through, through]);
     let args: Vec<String> = args.map(|(flag, ts)| format!("{flag}={ts}")).collect();
     let output = system.reparo(Some("undo"), &args).unwrap();

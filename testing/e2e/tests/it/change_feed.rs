@@ -38,15 +38,18 @@ pub(crate) async fn assert_restored(system: &System, name: &str, to: &str) {
 async fn assert_drained(system: &mut System, name: &str, file: &std::path::Path) {
     system.wait_until(point(name, "end").raw(), LIMIT, || file_checkpoint(file)).unwrap();
     system.kill_drainer();
-    let (mut drained, all) = (sqlite::contents(file).await, schemas(&format!("change-feed/{name}")));
+    let mut drained = sqlite::contents(file).await;
+    let all = schemas(&format!("change-feed/{name}"));
     drained.tables.retain(|(schema, _), _| all.contains(schema));
     assert_same(&contents(name, "end"), &compared(drained), &sqlite::comparison());
 }
 
 /// Replicates a recording to MariaDB and SQLite, and restores it to every point in both.
 async fn check_everywhere(name: &str) -> System {
-    let (mut system, fixture) = (capturing(name, 1), format!("change-feed/{name}"));
-    let (server, all) = (Mariadb::start().unwrap(), schemas(&fixture));
+    let mut system = capturing(name, 1);
+    let fixture = format!("change-feed/{name}");
+    let server = Mariadb::start().unwrap();
+    let all = schemas(&fixture);
     system.syncer = "recycle-bin = \"24h\"".to_owned();
     system.start_drainer(&server).unwrap();
     system.cluster.play_until(Ts::MAX);
@@ -87,7 +90,8 @@ async fn every_ddl_is_captured() {
 #[tokio::test(flavor = "multi_thread")]
 async fn transactions_across_regions_are_captured_and_the_original_protocol_joins_those_with_one_commit_ts() {
     let system = check_everywhere("txn").await;
-    let (port, end) = (system.ports()[0], point("txn", "end").raw() as i64);
+    let port = system.ports()[0];
+    let end = point("txn", "end").raw() as i64;
     // This fails if a commit_ts repeats.
     let payloads = pull_all(port, system.cluster.cluster_id().0, end, LIMIT).await.unwrap();
     assert!(payloads.len() > 100, "{}", payloads.len());

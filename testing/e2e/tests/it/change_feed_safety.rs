@@ -19,7 +19,8 @@ use crate::support::{dump, output_of, schemas};
 async fn a_pump_that_gc_has_passed_names_its_gap_and_a_replica_fills_it() {
     let mut system = capturing("seed", 2);
     assert_eq!(system.cluster.service_safe_points().len(), 2);
-    let (backup, before_drop) = (point("seed", "full_backup"), point("seed", "before_drop"));
+    let backup = point("seed", "full_backup");
+    let before_drop = point("seed", "before_drop");
     system.kill_pump(0);
     system.cluster.play_until(before_drop);
     assert_restored(&system, "seed", "before_delete").await;
@@ -82,8 +83,8 @@ async fn changes_never_come_from_both_tidb_and_tikv() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pump_refuses_to_capture_beside_binlogs() {
-    let (mut system, folder) =
-        (System::start_in(FakeCluster::with_one_region().unwrap(), 1).unwrap(), tempfile::tempdir().unwrap());
+    let mut system = System::start_in(FakeCluster::with_one_region().unwrap(), 1).unwrap();
+    let folder = tempfile::tempdir().unwrap();
     system.wait_for_pump_output(0, "pump is online").unwrap();
     let beside_pump = refusal(&system.cluster, folder.path(), "-capture");
     assert!(beside_pump.contains("pump pump0 receives binlogs from TiDB"), "{beside_pump}");
@@ -103,7 +104,8 @@ async fn a_pump_refuses_to_capture_beside_binlogs() {
 
 /// Starts a pump that must fail. Returns its output.
 fn refusal(cluster: &FakeCluster, data_dir: &Path, flag: &str) -> String {
-    let (pd, data_dir) = (format!("-pd-urls={}", cluster.url()), format!("-data-dir={}", data_dir.display()));
+    let pd = format!("-pd-urls={}", cluster.url());
+    let data_dir = format!("-data-dir={}", data_dir.display());
     let mut pump = Process::start(program("pump"), ["-addr=127.0.0.1:0", &pd, &data_dir, flag]).unwrap();
     assert!(!pump.wait(Duration::from_secs(30)).unwrap().success());
     pump.output()
@@ -117,9 +119,11 @@ fn from_tikv(cluster: &FakeCluster, word: &str, args: &[String]) -> Result<(Stri
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_delete_is_undone_without_a_pump() {
-    let (before, after) = (point("seed", "before_delete"), point("seed", "before_drop"));
+    let before = point("seed", "before_delete");
+    let after = point("seed", "before_drop");
     // The pump only makes the database that the undo is for.
-    let (mut system, server) = (capturing("seed", 1), Mariadb::start().unwrap());
+    let mut system = capturing("seed", 1);
+    let server = Mariadb::start().unwrap();
     system.cluster.play_until(after);
     system.restore(&server, after.raw()).unwrap();
     system.take_pump_offline(0).unwrap();

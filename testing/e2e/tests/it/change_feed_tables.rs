@@ -42,7 +42,8 @@ fn selected_tables_have_the_same_changes_as_in_a_full_capture() {
     for (name, selections) in
         [("ddl", &["-db=*", "-table=*.s1,*.b?,*.p*,*.*trunc*"][..]), ("regions", &["-db=*"])]
     {
-        let (full, end) = (capturing(name, 1), point(name, "end"));
+        let full = capturing(name, 1);
+        let end = point(name, "end");
         full.cluster.play_until(Ts::MAX);
         for tables in selections {
             let mut system = capturing_with(name, &[tables]);
@@ -72,10 +73,14 @@ fn selected_tables_have_the_same_changes_as_in_a_full_capture() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_reader_that_asks_for_other_tables_gets_an_error() {
-    let (bucket, folder) = (S3Server::start(), tempfile::tempdir().unwrap());
-    let (url, ours, other) = (bucket.url("pumps"), format!("-db={FIRST}"), format!("-db={SECOND}"));
+    let bucket = S3Server::start();
+    let folder = tempfile::tempdir().unwrap();
+    let url = bucket.url("pumps");
+    let ours = format!("-db={FIRST}");
+    let other = format!("-db={SECOND}");
     let mut system = capturing_with("seed", &[&ours, &format!("-archive={url}"), "-archive-interval=1s"]);
-    let (stop, file) = (point("seed", "before_delete"), folder.path().join("replica.db"));
+    let stop = point("seed", "before_delete");
+    let file = folder.path().join("replica.db");
     system.cluster.play_until(Ts::MAX);
     let refuses = |error: String| assert!(error.contains(&format!("has captured only {FIRST}.*")), "{error}");
     let changes = look(&pumps(&system), stop, &[&ours]).unwrap();
@@ -115,7 +120,8 @@ async fn every_reader_that_asks_for_other_tables_gets_an_error() {
 
 #[test]
 fn replicas_must_agree_and_a_wider_selection_counts_only_from_its_start() {
-    let (mut system, other) = (capturing_with("seed", &[&format!("-db={FIRST}")]), format!("-db={SECOND}"));
+    let mut system = capturing_with("seed", &[&format!("-db={FIRST}")]);
+    let other = format!("-db={SECOND}");
     system.cluster.play_until(point("seed", "before_delete"));
     system.pump_flags.clear();
     let refused = format!("{:#}", system.add_pump().unwrap_err());

@@ -55,7 +55,8 @@ async fn a_replay_may_pause_after_a_prewrite() {
     system.start_drainer(&server).unwrap();
     let replayer = Replayer::fixture("txn", &system.hosts()).unwrap();
     let binlog = |index: usize| Binlog::decode(replayer.frames()[index].payload.clone()).unwrap();
-    let (prewrite, commit) = (binlog(10), binlog(11));
+    let prewrite = binlog(10);
+    let commit = binlog(11);
     assert_eq!((prewrite.tp(), commit.tp()), (BinlogType::Prewrite, BinlogType::Commit));
     replayer.run(0..11, Some(&system.cluster)).await.unwrap();
     // The second question shows that the pump has dealt with the first answer, and still has the prewrite.

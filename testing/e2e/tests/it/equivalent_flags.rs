@@ -21,7 +21,8 @@ async fn addresses_and_datetimes_give_the_same_range() {
     replayer.run_all(Some(&system.cluster)).await.unwrap();
     let points = fixtures::points("seed").unwrap();
     let whole = |point: &str| Ts::compose(points[point].tso.physical(), 0);
-    let (start, stop) = (whole("full_backup"), whole("before_drop"));
+    let start = whole("full_backup");
+    let stop = whole("before_drop");
     let pd = format!("-pd-urls={}", system.cluster.url());
     let registry = ["-from-pump", &pd, "-dest-type=json"];
     let tsos = [format!("-start-tso={start}"), format!("-stop-tso={stop}")];
@@ -76,7 +77,8 @@ fn a_range_from_before_the_pumps_is_refused() {
         pump.wait_for_port(port, Duration::from_secs(30)).unwrap();
         pump
     };
-    let (_first, mut second) = (start("pump1"), start("pump2"));
+    let _first = start("pump1");
+    let mut second = start("pump2");
     let cluster = format!("-cluster-dir={}", path("cluster"));
     let plan = |more: &[&str]| {
         let source = ["-from-pump", &cluster];

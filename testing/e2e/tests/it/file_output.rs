@@ -61,7 +61,8 @@ async fn assert_written_as_by_the_original(fixture: &str, pumps: usize) {
 pub(crate) fn assert_has_records_of_the_original(fixture: &str, dir: &Path) {
     let theirs = tempfile::tempdir().unwrap();
     fixtures::unpack_drainer_files(fixture, theirs.path()).unwrap();
-    let (ours, theirs) = (records(dir), records(theirs.path()));
+    let ours = records(dir);
+    let theirs = records(theirs.path());
     assert_eq!(ours.len(), theirs.len(), "{fixture}");
     for (ours, theirs) in ours.iter().zip(&theirs) {
         assert_eq!(ours, theirs, "{fixture}");
@@ -77,8 +78,10 @@ async fn the_records_are_those_of_the_original() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn files_of_a_drainer_that_is_killed_again_and_again_restore_the_source() {
-    let (mut system, files) = (capturing("txn", 1), tempfile::tempdir().unwrap());
-    let (loaded, end) = (point("txn", "loaded"), point("txn", "end"));
+    let mut system = capturing("txn", 1);
+    let files = tempfile::tempdir().unwrap();
+    let loaded = point("txn", "loaded");
+    let end = point("txn", "end");
     for step in 0..8 {
         system.start_drainer_to_files(files.path()).unwrap();
         system.cluster.play_until(Ts::new(loaded.raw() + (end.raw() - loaded.raw()) / 8 * step));

@@ -32,8 +32,8 @@ fn is_long() -> bool {
 }
 
 fn arguments(command: &str, dir: &Path) -> [String; 4] {
-    let (from, into) =
-        (format!("-data-dir={}", dir.display()), format!("-into=sqlite:{}/a.db", dir.display()));
+    let from = format!("-data-dir={}", dir.display());
+    let into = format!("-into=sqlite:{}/a.db", dir.display());
     [command.to_owned(), from, into, "-archive-timezone=UTC".to_owned()]
 }
 
@@ -80,7 +80,8 @@ async fn what_the_files_of_the_original_do_not_tell_is_an_error() {
 /// This includes RECOVER, FLASHBACK, and partitions that are dropped and exchanged.
 #[tokio::test(flavor = "multi_thread")]
 async fn our_files_restore_every_ddl() {
-    let (mut system, dir) = (System::start("ddl", 1).unwrap(), tempfile::tempdir().unwrap());
+    let mut system = System::start("ddl", 1).unwrap();
+    let dir = tempfile::tempdir().unwrap();
     Replayer::fixture("ddl", &system.hosts()).unwrap().run_all(Some(&system.cluster)).await.unwrap();
     system.start_drainer_to_files(dir.path()).unwrap();
     system.wait_for_savepoint(last_commit_ts("ddl"), LIMIT).unwrap();
@@ -98,10 +99,12 @@ async fn our_files_restore_every_ddl() {
 
 /// Writes a table, and one transaction that inserts `rows` rows of 16 KiB.
 fn write_large_transaction(dir: &Path, rows: i64) {
-    let (zone, clock) = (jiff::tz::TimeZone::UTC, SystemClock::handle());
+    let zone = jiff::tz::TimeZone::UTC;
+    let clock = SystemClock::handle();
     let mut writer =
         Writer::open(WriterOptions { dir: dir.into(), max_file_bytes: u64::MAX, zone, clock }, None).unwrap();
-    let (start_ts, schema_version) = (StartTs::new(1), SchemaVersion(1));
+    let start_ts = StartTs::new(1);
+    let schema_version = SchemaVersion(1);
     let table = TableBuilder::new(TableId(1), "t", schema_version).column("id", ColumnType::bigint());
     let table = TableRef {
         schema: "d".into(),
@@ -126,7 +129,9 @@ fn write_large_transaction(dir: &Path, rows: i64) {
         table: table.clone(),
         kind: ChangeKind::Insert(vec![Some(Value::Int(id)), value.clone()]),
     };
-    let (commit_ts, chunk, changes) = (CommitTs::new(3), Chunk::WHOLE, (0..rows).map(insert).collect());
+    let commit_ts = CommitTs::new(3);
+    let chunk = Chunk::WHOLE;
+    let changes = (0..rows).map(insert).collect();
     writer
         .append(&Event::Transaction(Transaction { start_ts, commit_ts, schema_version, chunk, changes }))
         .unwrap();
@@ -136,10 +141,12 @@ fn write_large_transaction(dir: &Path, rows: i64) {
 #[tokio::test]
 async fn a_record_may_be_larger_than_the_memory() {
     let mebibytes = if is_long() { 1600 } else { 256 };
-    let (dir, rows) = (tempfile::tempdir().unwrap(), mebibytes * 64);
+    let dir = tempfile::tempdir().unwrap();
+    let rows = mebibytes * 64;
     write_large_transaction(dir.path(), rows);
     let mut restore = Process::start(program("reparo"), arguments("restore", dir.path())).unwrap();
-    let (status, mut peak_kib) = (format!("/proc/{}/status", restore.pid()), 0);
+    let status = format!("/proc/{}/status", restore.pid());
+    let mut peak_kib = 0;
     binlog_testkit::wait_until(10 * LIMIT, || {
         let status = fs::read_to_string(&status).unwrap_or_default();
         let peak = status.split_whitespace().skip_while(|word| *word != "VmHWM:").nth(1);

@@ -142,7 +142,8 @@ async fn a_backup_is_loaded_once_and_never_over_other_tables() {
 /// Adds a table without a key to a backup, so that a row that is loaded twice is noticed.
 fn add_large_table(dir: &Path, rows: usize) {
     fs::write(dir.join("test234.large-schema.sql"), "CREATE TABLE `large` (`n` INT, `t` TEXT);").unwrap();
-    let (part, text) = (rows / 4, "x".repeat(1000));
+    let part = rows / 4;
+    let text = "x".repeat(1000);
     for number in 0..4 {
         let mut sql = String::from("INSERT INTO `large` VALUES\n");
         for row in number * part..(number + 1) * part {
@@ -170,7 +171,9 @@ async fn a_killed_load_resumes_without_missing_or_repeated_rows() {
     let rows =
         || server.sql("SELECT COUNT(*) FROM test234.large").map_or(0, |n| n.trim().parse::<u32>().unwrap());
     let is_partly_loaded = || (1..40_000).contains(&rows());
-    let (mut kills, mut has_refused, mut is_finished) = (0, false, false);
+    let mut kills = 0;
+    let mut has_refused = false;
+    let mut is_finished = false;
     while rows() < 40_000 && kills < 15 && !is_finished {
         let mut running =
             restore.command("restore", &[]).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
@@ -301,8 +304,9 @@ async fn a_drill_leaves_only_its_metrics() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_drainer_continues_where_the_restore_has_ended() {
-    let (system, server, folder) =
-        (replayed().await, Mariadb::start().unwrap(), tempfile::tempdir().unwrap());
+    let system = replayed().await;
+    let server = Mariadb::start().unwrap();
+    let folder = tempfile::tempdir().unwrap();
     system.restore(&server, tso("full_backup")).unwrap();
     let config = folder.path().join("drainer.toml");
     let to = format!("host = '127.0.0.1'\nport = {}\nuser = 'root'", server.port());

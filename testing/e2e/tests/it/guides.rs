@@ -39,7 +39,8 @@ fn each_command_of_the_manual_is_understood() {
 
 #[test]
 fn the_commands_that_read_from_tikv_find_the_deleted_row() -> anyhow::Result<()> {
-    let (mut manual, end) = (Manual::read()?, point("seed", "before_drop"));
+    let mut manual = Manual::read()?;
+    let end = point("seed", "before_drop");
     manual.replace("shop.orders", format!("{FIRST}.jan_test_1"));
     manual.replace("-db shop", format!("-db {FIRST}"));
     for has_selection in [false, true] {

@@ -10,7 +10,8 @@ use crate::full_backup::{replayed, tso};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn readers_learn_of_an_import_by_lightning_after_its_end() {
-    let (mut system, server) = (replayed().await, Mariadb::start().unwrap());
+    let mut system = replayed().await;
+    let server = Mariadb::start().unwrap();
     let mut etcd = etcd_client::Client::connect([system.cluster.url()], None).await.unwrap();
     let task = "/tidb/brie/import/lightning/lightning-5c2f";
     etcd.put(task, "", None).await.unwrap();

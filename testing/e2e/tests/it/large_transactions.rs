@@ -74,9 +74,11 @@ async fn large_transactions_are_replicated_restored_and_printed() {
     let cluster = folder.path().join("cluster");
     let mut source = Source::connect(&cluster, 1).await.unwrap();
     let changes = write(&mut source).await;
-    let (expected, last) = (source.contents(), source.last_commit());
+    let expected = source.contents();
+    let last = source.last_commit();
 
-    let (server, file) = (Mariadb::start().unwrap(), folder.path().join("copy.db"));
+    let server = Mariadb::start().unwrap();
+    let file = folder.path().join("copy.db");
     let to = format!("host = \"127.0.0.1\"\nport = {}\nuser = \"root\"", server.port());
     let mut to_server = start_drainer(folder.path(), "mysql", &to, &[]);
     let mut to_file = start_drainer(folder.path(), "sqlite", &format!("path = \"{}\"", file.display()), &[]);

@@ -44,7 +44,8 @@ async fn a_restore_does_not_overwrite_newer_rows() {
     let system = replayed().await;
     let server = Mariadb::start().unwrap();
     let reparo = Reparo::into(&server);
-    let (pd, stop) = (format!("-pd-urls={}", system.cluster.url()), stop_at("before_delete"));
+    let pd = format!("-pd-urls={}", system.cluster.url());
+    let stop = stop_at("before_delete");
     let source = ["-from-pump", pd.as_str()];
     let with = |more: &[&'static str]| [&source[..], &[&stop], more].concat();
 
@@ -86,7 +87,8 @@ async fn of_two_restores_at_once_only_one_writes() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("restored.sqlite");
     let reparo = Reparo::into(&server);
-    let (pd, stop) = (format!("-pd-urls={}", system.cluster.url()), stop_at("before_delete"));
+    let pd = format!("-pd-urls={}", system.cluster.url());
+    let stop = stop_at("before_delete");
     let range = ["-from-pump", &pd, &stop];
     let into_server = || reparo.run(None, &range);
     let into_file = || {
@@ -118,7 +120,8 @@ async fn a_repeated_restore_writes_only_if_its_result_is_gone() {
     let system = replayed().await;
     let server = Mariadb::start().unwrap();
     let reparo = Reparo::into(&server);
-    let (pd, stop) = (format!("-pd-urls={}", system.cluster.url()), stop_at("before_delete"));
+    let pd = format!("-pd-urls={}", system.cluster.url());
+    let stop = stop_at("before_delete");
     let expected = fixtures::contents("seed", "before_delete").unwrap();
     let writes = || {
         let (out, err) = reparo.run(None, &["-from-pump", &pd, &stop, "-overwrite-live"]).unwrap();
@@ -139,7 +142,8 @@ async fn a_restore_into_the_source_cluster_is_refused() {
         "CREATE TABLE mysql.tidb (VARIABLE_NAME VARCHAR(64) PRIMARY KEY, VARIABLE_VALUE VARCHAR(1024))";
     server.sql(&format!("{tell}; INSERT INTO mysql.tidb VALUES ('cluster_id', '{cluster}')")).unwrap();
     let reparo = Reparo::into(&server);
-    let (pd, stop) = (format!("-pd-urls={}", system.cluster.url()), stop_at("before_delete"));
+    let pd = format!("-pd-urls={}", system.cluster.url());
+    let stop = stop_at("before_delete");
     let run = |more: &[&str]| reparo.run(None, &[&["-from-pump", &pd, &stop], more].concat());
     // The restore is refused even after all databases were dropped.
     let refused = run(&["-overwrite-live"]).unwrap_err();
@@ -169,8 +173,8 @@ async fn wrong_names_and_incomplete_undos_are_reported() {
     let files = folder.path().join("files");
     std::fs::create_dir(&files).unwrap();
     fixtures::unpack_drainer_files("seed", &files).unwrap();
-    let (pd, files) =
-        (format!("-pd-urls={}", system.cluster.url()), format!("-data-dir={}", files.display()));
+    let pd = format!("-pd-urls={}", system.cluster.url());
+    let files = format!("-data-dir={}", files.display());
     let run = |args: &[&str]| output_of(Command::new(program("reparo")).args(args).output().unwrap());
 
     // The table name has a typo.

@@ -56,7 +56,8 @@ impl Curve {
     /// Ends a round. Returns its columns of the printed table.
     fn measure(&mut self, process: &Process) -> String {
         let read = |name| megabytes(process, name).expect("the program has ended");
-        let (peak, idle) = (read("VmHWM:"), read("VmRSS:"));
+        let peak = read("VmHWM:");
+        let idle = read("VmRSS:");
         // The kernel tracks the peak, so none is missed. This resets it.
         fs::write(format!("/proc/{}/clear_refs", process.pid()), "5").unwrap();
         self.peaks.push(peak);
@@ -79,7 +80,8 @@ impl Curve {
         let third = self.peaks.len() / 3 / CYCLE.len() * CYCLE.len();
         for (what, values) in [("peak", &self.peaks), ("idle", &self.idle)] {
             let mut means = values.rchunks(third).map(|part| part.iter().sum::<u64>() / third as u64);
-            let (late, early) = (means.next().unwrap(), means.next().unwrap());
+            let late = means.next().unwrap();
+            let early = means.next().unwrap();
             println!("{name}: mean {what} memory {early} MB earlier, {late} MB in the last {third} rounds");
             if late > early + early / 10 + 10 {
                 problems.push(format!("the {what} memory of {name} grew from {early} to {late} MB"));
@@ -151,7 +153,8 @@ fn wait_for(drainer: &mut Process, server: &SqlServer, commit_ts: u64) {
 async fn memory_stays_flat_and_below_512_mb_under_a_mixed_load() {
     let length = Duration::from_secs(60 * setting("BINLOG_SOAK_MINUTES", 60));
     let largest_rows = setting("BINLOG_SOAK_MB", LARGEST_MB) * 1_000_000 / ROW_BYTES;
-    let (folder, port) = (tempfile::tempdir().unwrap(), free_port());
+    let folder = tempfile::tempdir().unwrap();
+    let port = free_port();
     let flags = [&format!("-addr=127.0.0.1:{port}"), "-gc=2m", "-gc-hard-cap=0"];
     let pump = start_pumps_with(folder.path(), 1, &flags).remove(0);
     let server = Mariadb::start().unwrap();
@@ -166,16 +169,19 @@ async fn memory_stays_flat_and_below_512_mb_under_a_mixed_load() {
     let mut bulk = Bulk { table, ids: 1..1 };
     bulk.insert(&mut source, MEDIUM_ROWS).await;
 
-    let (mut of_pump, mut of_drainer, mut of_reparo) = (Curve::default(), Curve::default(), 0);
+    let mut of_pump = Curve::default();
+    let mut of_drainer = Curve::default();
+    let mut of_reparo = 0;
     println!("second large MB | pump peak  idle | drainer peak  idle | reparo peak");
     let begun = Instant::now();
     for percent in CYCLE.into_iter().cycle().take_while(|_| begun.elapsed() < length) {
-        let (round_begun, rows) = (Instant::now(), largest_rows * percent / 100);
+        let round_begun = Instant::now();
+        let rows = largest_rows * percent / 100;
         let mut reparo = String::new();
         for step in 0..STEPS_PER_ROUND {
             source.step().await.unwrap();
-            let (count, before) =
-                (if step % (STEPS_PER_ROUND / 2) == 0 { rows } else { MEDIUM_ROWS }, source.last_commit());
+            let count = if step % (STEPS_PER_ROUND / 2) == 0 { rows } else { MEDIUM_ROWS };
+            let before = source.last_commit();
             if step < STEPS_PER_ROUND / 2 {
                 bulk.insert(&mut source, count).await;
             } else {
@@ -183,7 +189,8 @@ async fn memory_stays_flat_and_below_512_mb_under_a_mixed_load() {
             }
             if (step, percent) == (0, 100) {
                 let peak = run_reparo(folder.path(), before, source.last_commit());
-                (of_reparo, reparo) = (of_reparo.max(peak), peak.to_string());
+                of_reparo = of_reparo.max(peak);
+                reparo = peak.to_string();
             }
             tokio::time::sleep(ROUND / 4 / STEPS_PER_ROUND).await;
         }
@@ -191,8 +198,10 @@ async fn memory_stays_flat_and_below_512_mb_under_a_mixed_load() {
         let url = format!("http://127.0.0.1:{port}/debug/gc/trigger");
         output_of(Command::new("curl").args(["-fsS", "-X", "POST", &url]).output().unwrap()).unwrap();
         tokio::time::sleep(ROUND.saturating_sub(round_begun.elapsed()).max(ROUND / 4)).await;
-        let (second, large) = (begun.elapsed().as_secs(), rows * ROW_BYTES / 1_000_000);
-        let (pump, drainer) = (of_pump.measure(&pump), of_drainer.measure(&drainer));
+        let second = begun.elapsed().as_secs();
+        let large = rows * ROW_BYTES / 1_000_000;
+        let pump = of_pump.measure(&pump);
+        let drainer = of_drainer.measure(&drainer);
         println!("{second:>6} {large:>8} | {pump} |    {drainer} | {reparo:>11}");
     }
 

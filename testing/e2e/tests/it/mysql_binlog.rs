@@ -23,7 +23,8 @@ fn server(system: &System) -> Result<BinlogServer> {
 }
 
 fn expect_end(fixture: &str, mysql: &SqlServer) -> Result<()> {
-    let (expected, found) = (fixtures::contents(fixture, "end")?, dump(mysql, &schemas(fixture)));
+    let expected = fixtures::contents(fixture, "end")?;
+    let found = dump(mysql, &schemas(fixture));
     assert_same(&compared(expected), &compared(found), &Comparison::by_types_in(mysql)?);
     Ok(())
 }
@@ -36,9 +37,11 @@ fn expect_error(result: Result<impl std::fmt::Debug>, part: &str) {
 /// The first drainer and the replica are killed. Then the replica moves to a second drainer, which has other files.
 async fn follow(fixture: &str, pumps: usize) -> Result<()> {
     const PARTS: usize = 6;
-    let (system, mut replica) = (System::start(fixture, pumps)?, BinlogServer::mysql()?);
-    let (mut first, mut second, replayer) =
-        (server(&system)?, server(&system)?, Replayer::fixture(fixture, &system.hosts())?);
+    let system = System::start(fixture, pumps)?;
+    let mut replica = BinlogServer::mysql()?;
+    let mut first = server(&system)?;
+    let mut second = server(&system)?;
+    let replayer = Replayer::fixture(fixture, &system.hosts())?;
     first.lead(&replica)?;
     for part in 0..PARTS {
         first.start(&[FROM_ZERO, "-mysql-file-size=16KiB"])?;
@@ -85,7 +88,8 @@ async fn a_replica_follows_transactions() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mysqlbinlog_reads_the_files_and_finds_their_places() -> Result<()> {
-    let (system, mysql) = (replayed("types").await, BinlogServer::mysql()?);
+    let system = replayed("types").await;
+    let mysql = BinlogServer::mysql()?;
     let mut server = server(&system)?;
     server.start(&[FROM_ZERO, "-mysql-file-size=16KiB"])?;
     server.gtids_after(Ts::new(last_commit_ts("types")))?;
@@ -128,7 +132,8 @@ async fn mysqlbinlog_reads_the_files_and_finds_their_places() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_the_account_gets_in_and_it_only_reads() -> Result<()> {
-    let (system, authority) = (System::start("seed", 1)?, Authority::new("test")?);
+    let system = System::start("seed", 1)?;
+    let authority = Authority::new("test")?;
     let mut server = server(&system)?;
     let syncer = server.drainer.syncer.clone();
     server.drainer.syncer = syncer.replace("secret", "");
@@ -160,7 +165,8 @@ async fn only_the_account_gets_in_and_it_only_reads() -> Result<()> {
     ] {
         expect_error(server.sql(sql), why);
     }
-    let (files, ca) = (authority.issue("server", "drainer")?, authority.ca());
+    let files = authority.issue("server", "drainer")?;
+    let ca = authority.ca();
     server.drainer.syncer += &format!(
         "to.security = {{ ssl-ca = {ca:?}, ssl-cert = {:?}, ssl-key = {:?} }}",
         files.cert, files.key
@@ -180,7 +186,8 @@ async fn only_the_account_gets_in_and_it_only_reads() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn other_transactions_have_another_uuid() -> Result<()> {
-    let (system, end) = (replayed("seed").await, Ts::new(last_commit_ts("seed")));
+    let system = replayed("seed").await;
+    let end = Ts::new(last_commit_ts("seed"));
     let started = |syncer: &str, start: &str| {
         let mut server = server(&system)?;
         server.drainer.syncer += syncer;
@@ -188,7 +195,8 @@ async fn other_transactions_have_another_uuid() -> Result<()> {
         server.gtids_after(end).map(|gtids| (server, gtids))
     };
     let (mut whole, all) = started("", FROM_ZERO)?;
-    let (uuid, filter) = (all.split(':').next().unwrap(), "replicate-do-db = ['test234']");
+    let uuid = all.split(':').next().unwrap();
+    let filter = "replicate-do-db = ['test234']";
     for (syncer, start) in [(filter, FROM_ZERO), ("", "-initial-commit-ts=2")] {
         ensure!(!started(syncer, start)?.1.contains(uuid));
     }
@@ -216,7 +224,8 @@ fn server_of(source: &Source) -> Result<BinlogServer> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dump_has_the_selected_tables_and_their_gtids() -> Result<()> {
-    let (source, mysql) = (Source::start().await?, BinlogServer::mysql()?);
+    let source = Source::start().await?;
+    let mysql = BinlogServer::mysql()?;
     let server = server_of(&source)?;
     mysql.run_script(
         &server.run(

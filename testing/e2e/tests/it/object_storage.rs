@@ -30,8 +30,11 @@ fn refusal(system: &System, url: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn objects_of_a_drainer_that_is_killed_again_and_again_restore_the_source() {
-    let (mut system, store) = (capturing("txn", 1), S3Server::start());
-    let (url, loaded, end) = (store.url("files"), point("txn", "loaded"), point("txn", "end"));
+    let mut system = capturing("txn", 1);
+    let store = S3Server::start();
+    let url = store.url("files");
+    let loaded = point("txn", "loaded");
+    let end = point("txn", "end");
     let slow = S3Fault::Slow(Duration::from_millis(150));
     for (step, fault) in (0..).zip([slow, S3Fault::LoseEvery(4), S3Fault::FailEvery(3), slow]) {
         store.set_fault(fault);
@@ -56,8 +59,10 @@ async fn objects_of_a_drainer_that_is_killed_again_and_again_restore_the_source(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_checkpoint_waits_for_the_upload_and_a_stop_does_not() {
-    let (mut system, store) = (System::start("seed", 1).unwrap(), S3Server::start());
-    let (url, end) = (store.url("files"), last_commit_ts("seed"));
+    let mut system = System::start("seed", 1).unwrap();
+    let store = S3Server::start();
+    let url = store.url("files");
+    let end = last_commit_ts("seed");
     store.set_fault(S3Fault::ReadOnly);
     assert!(refusal(&system, &url).contains("no permission to write s3://binlog/files"));
 

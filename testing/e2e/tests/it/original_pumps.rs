@@ -32,7 +32,8 @@ async fn restores_work_with_pumps_of_the_original() {
     }
     let server = Mariadb::start().unwrap();
     let all = schemas("txn");
-    let (pd, stop) = (format!("-pd-urls={}", cluster.url()), format!("-stop-tso={last}"));
+    let pd = format!("-pd-urls={}", cluster.url());
+    let stop = format!("-stop-tso={last}");
     let expected = fixtures::contents("txn", "end").unwrap();
     let named = format!("-from-pump={}", hosts.join(","));
     for source in ["-from-pump", &named] {
@@ -69,7 +70,8 @@ async fn the_store_of_a_killed_pump_completes_the_running_ones() {
     let replayer = Replayer::fixture("txn", &system.hosts()).unwrap();
     replayer.run_all(Some(&system.cluster)).await.unwrap();
     let last = last_commit_ts("txn");
-    let (pd, stop) = (format!("-pd-urls={}", system.cluster.url()), format!("-stop-tso={last}"));
+    let pd = format!("-pd-urls={}", system.cluster.url());
+    let stop = format!("-stop-tso={last}");
     let plan = |more: &[&str]| {
         let source = ["plan", "-from-pump", &pd, &stop];
         output_of(Command::new(program("reparo")).args(source).args(more).output().unwrap())
@@ -134,7 +136,8 @@ async fn a_restore_detects_the_time_in_which_an_original_pump_ran() {
     let id = NodeId::new("pump0").unwrap();
     let entry = registry.get(NodeKind::Pump, &id).await.unwrap().unwrap();
     assert_eq!(entry.state, NodeState::Offline);
-    let (start_ts, commit_ts) = (entry.max_commit_ts + 1, entry.max_commit_ts + 2);
+    let start_ts = entry.max_commit_ts + 1;
+    let commit_ts = entry.max_commit_ts + 2;
     let prewrite = Binlog { tp: BinlogType::Prewrite as i32, start_ts, ..Binlog::default() };
     let commit = Binlog { tp: BinlogType::Commit as i32, start_ts, commit_ts, ..Binlog::default() };
     leave_value_log(&system.pump_dir(0), &[prewrite, commit]).unwrap();
@@ -142,7 +145,8 @@ async fn a_restore_detects_the_time_in_which_an_original_pump_ran() {
     registry.put(NodeKind::Pump, &entry).await.unwrap();
 
     system.start_pump(0).unwrap();
-    let (pd, stop) = (format!("-pd-urls={}", system.cluster.url()), format!("-stop-tso={}", commit_ts + 1));
+    let pd = format!("-pd-urls={}", system.cluster.url());
+    let stop = format!("-stop-tso={}", commit_ts + 1);
     let plan = |after: i64| {
         let args = ["plan", "-from-pump", &pd, &stop, &format!("-after-tso={after}")];
         output_of(Command::new(program("reparo")).args(args).output().unwrap())

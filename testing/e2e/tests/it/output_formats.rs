@@ -46,7 +46,8 @@ async fn the_sql_output_gives_the_same_rows_as_a_restore() {
             let all = schemas(fixture);
             clear(&server, &all);
             let file = folder.path().join(format!("{fixture}-{point}.sql"));
-            let (to, stop) = (format!("-dest-path={}", file.display()), format!("-stop-tso={}", at.tso));
+            let to = format!("-dest-path={}", file.display());
+            let stop = format!("-stop-tso={}", at.tso);
             reparo(&[&["-from-pump", &pd, &stop, "-dest-type=sql", &to], only].concat()).unwrap();
             load(&server, &file);
             let mut expected = fixtures::contents(fixture, &point).unwrap();
@@ -70,7 +71,8 @@ fn the_sql_output_works_with_binlog_files() {
     let files = format!("-data-dir={}", folder.path().display());
     let at = fixtures::points("seed").unwrap()["before_drop"].tso;
     let sql = folder.path().join("out.sql");
-    let (to, stop) = (format!("-dest-path={}", sql.display()), format!("-stop-tso={at}"));
+    let to = format!("-dest-path={}", sql.display());
+    let stop = format!("-stop-tso={at}");
     reparo(&[&files, "-archive-timezone=UTC", "-dest-type=sql", &to, &stop]).unwrap();
     load(&server, &sql);
     let expected = fixtures::contents("seed", "before_drop").unwrap();

@@ -34,7 +34,8 @@ pub(crate) fn parquet_rows(out: &Path) -> Vec<String> {
 pub(crate) fn json_rows(json: &str) -> Vec<String> {
     let line = |line: &str| {
         let row: Value = serde_json::from_str(line).unwrap();
-        let (old, new) = (&row["old"], &row["new"]);
+        let old = &row["old"];
+        let new = &row["new"];
         let values = [&row["type"], &row["commit_ts"], &old["id"], &new["id"], &old["name"], &new["name"]];
         values.map(Value::to_string).join(" ").replace('"', "")
     };
@@ -47,7 +48,8 @@ pub(crate) fn json_rows(json: &str) -> Vec<String> {
 async fn parquet_files_have_the_rows_of_the_json_output() {
     let system = System::start("seed", 1).unwrap();
     Replayer::fixture("seed", &system.hosts()).unwrap().run_all(Some(&system.cluster)).await.unwrap();
-    let (pd, table) = (format!("-pd-urls={}", system.cluster.url()), format!("-table={DATABASE}.jan_test_1"));
+    let pd = format!("-pd-urls={}", system.cluster.url());
+    let table = format!("-table={DATABASE}.jan_test_1");
     let reparo = |args: &[&str], more: &[&str]| {
         output_of(
             Command::new(program("reparo"))
@@ -59,7 +61,8 @@ async fn parquet_files_have_the_rows_of_the_json_output() {
         )
     };
     let points = fixtures::points("seed").unwrap();
-    let (middle, end) = (points["before_delete"].tso.to_string(), points["before_drop"].tso.to_string());
+    let middle = points["before_delete"].tso.to_string();
+    let end = points["before_drop"].tso.to_string();
     let folder = tempfile::tempdir().unwrap();
     let commands: [&[&str]; 5] = [
         &["look", "-mask=*.*.name"],

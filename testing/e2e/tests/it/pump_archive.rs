@@ -25,7 +25,8 @@ impl Cluster {
         let seed =
             std::env::var("BINLOG_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or_else(rand::random);
         println!("to repeat: BINLOG_SEED={seed}");
-        let (server, folder) = (S3Server::start(), tempfile::tempdir().unwrap());
+        let server = S3Server::start();
+        let folder = tempfile::tempdir().unwrap();
         let key = folder.path().join("key");
         std::fs::write(&key, "5a".repeat(32)).unwrap();
         let url = format!("{}&key-file={}", server.url("pumps"), key.display());

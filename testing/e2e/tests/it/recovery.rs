@@ -112,7 +112,8 @@ async fn undo_reverts_a_delete_in_the_live_database() {
     let replayer = Replayer::fixture("seed", &system.hosts()).unwrap();
     replayer.run_all(Some(&system.cluster)).await.unwrap();
     let points = fixtures::points("seed").unwrap();
-    let (before, after) = (points["before_delete"].tso.raw(), points["before_drop"].tso.raw());
+    let before = points["before_delete"].tso.raw();
+    let after = points["before_drop"].tso.raw();
     let server = Mariadb::start().unwrap();
     system.restore(&server, after).unwrap();
     let reparo = Reparo::into(&server);

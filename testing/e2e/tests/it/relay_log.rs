@@ -77,7 +77,8 @@ fn wait_for_rows(server: &SqlServer, sql: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn small_transactions_and_ddl_are_completed() {
-    let (mut system, relay_dir) = (System::start("txn", 2).unwrap(), tempfile::tempdir().unwrap());
+    let mut system = System::start("txn", 2).unwrap();
+    let relay_dir = tempfile::tempdir().unwrap();
     let server = Mariadb::start().unwrap();
     system.syncer =
         format!("relay = {{ log-dir = \"{}\", max-file-size = 16384 }}", relay_dir.path().display());
@@ -120,8 +121,10 @@ fn rows(ids: std::ops::Range<i64>) -> BTreeMap<i64, Option<Row>> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_large_transaction_is_completed_or_not_begun() {
-    let (folder, server) = (tempfile::tempdir().unwrap(), Mariadb::start().unwrap());
-    let (mut pumps, relay_dir) = (start_pumps(folder.path(), 1), folder.path().join("relay"));
+    let folder = tempfile::tempdir().unwrap();
+    let server = Mariadb::start().unwrap();
+    let mut pumps = start_pumps(folder.path(), 1);
+    let relay_dir = folder.path().join("relay");
     let mut source = Source::connect(&folder.path().join("cluster"), 1).await.unwrap();
     source
         .create(|id, version| {
@@ -167,8 +170,10 @@ async fn a_large_transaction_is_completed_or_not_begun() {
 async fn random_rows_and_ddl_are_completed_after_each_kill() {
     let seed = crate::chaos::seed();
     let mut rng = SmallRng::seed_from_u64(seed);
-    let (folder, server) = (tempfile::tempdir().unwrap(), Mariadb::start().unwrap());
-    let (_pumps, relay_dir) = (start_pumps(folder.path(), 2), folder.path().join("relay"));
+    let folder = tempfile::tempdir().unwrap();
+    let server = Mariadb::start().unwrap();
+    let _pumps = start_pumps(folder.path(), 2);
+    let relay_dir = folder.path().join("relay");
     let mut source = Source::connect(&folder.path().join("cluster"), seed).await.unwrap();
     let flags = [&format!("-relay-log-dir={}", relay_dir.display()), "-relay-max-file-size=50000"];
     let start = || start_drainer(folder.path(), "mysql", &to(&server), &flags);
@@ -212,7 +217,8 @@ fn load(server: &SqlServer, contents: &DatabaseContents) {
 
 #[test]
 fn the_relay_log_of_the_original_gives_the_point_that_the_original_reached() {
-    let (server, relay_dir) = (Mariadb::start().unwrap(), tempfile::tempdir().unwrap());
+    let server = Mariadb::start().unwrap();
+    let relay_dir = tempfile::tempdir().unwrap();
     fixtures::unpack_drainer_files("relay/killed", relay_dir.path()).unwrap();
     load(&server, &fixtures::contents("relay/killed", "at-kill").unwrap());
     server

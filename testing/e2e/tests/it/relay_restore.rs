@@ -17,15 +17,18 @@ fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_log_of_a_running_drainer_restores_each_point() {
-    let (mut system, relay_dir) = (System::start("seed", 1).unwrap(), tempfile::tempdir().unwrap());
-    let (replica, server) = (Mariadb::start().unwrap(), Mariadb::start().unwrap());
+    let mut system = System::start("seed", 1).unwrap();
+    let relay_dir = tempfile::tempdir().unwrap();
+    let replica = Mariadb::start().unwrap();
+    let server = Mariadb::start().unwrap();
     let dir = relay_dir.path().display();
     // The retention counts from the commit_ts, and the capture is old.
     system.syncer = format!("relay = {{ log-dir = '{dir}', max-file-size = 500, retention = '800000h' }}");
     system.start_drainer(&replica).unwrap();
     Replayer::fixture("seed", &system.hosts()).unwrap().run_all(Some(&system.cluster)).await.unwrap();
     system.wait_for_checkpoint(&replica, last_commit_ts("seed"), LIMIT).unwrap();
-    let (reparo, from) = (Reparo::into(&server), format!("-data-dir={dir}"));
+    let reparo = Reparo::into(&server);
+    let from = format!("-data-dir={dir}");
     let points = fixtures::points("seed").unwrap();
     for point in ["before_delete", "before_drop"] {
         clear(&server, &schemas("seed"));
@@ -44,9 +47,11 @@ async fn the_log_of_a_running_drainer_restores_each_point() {
 
 #[test]
 fn the_log_of_the_original_is_read_and_stays_as_it_is() {
-    let (server, relay_dir) = (Mariadb::start().unwrap(), tempfile::tempdir().unwrap());
+    let server = Mariadb::start().unwrap();
+    let relay_dir = tempfile::tempdir().unwrap();
     fixtures::unpack_drainer_files("relay/seed", relay_dir.path()).unwrap();
-    let (before, from) = (files(relay_dir.path()), format!("-data-dir={}", relay_dir.path().display()));
+    let before = files(relay_dir.path());
+    let from = format!("-data-dir={}", relay_dir.path().display());
     let reparo = Reparo::into(&server);
     for too_early in ["-start=2026-01-01 00:00:00", "-stop=2026-01-01 00:00:00"] {
         let refused = reparo.run(None, &[&from, too_early]).unwrap_err();

@@ -30,7 +30,8 @@ async fn a_killed_restore_into_a_file_resumes() {
         command.args(&args);
         command
     };
-    let (mut cut_off, mut ended) = (0, false);
+    let mut cut_off = 0;
+    let mut ended = false;
     for pause in [150, 350, 700] {
         let mut child = command().stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         std::thread::sleep(Duration::from_millis(pause));

@@ -102,7 +102,8 @@ fn a_killed_continue_resumes() {
     fixtures::unpack_drainer_files("txn", files.path()).unwrap();
     let source = format!("-data-dir={}", files.path().display());
     let reparo = Reparo::into(&server);
-    let (all, points) = (schemas("txn"), fixtures::points("txn").unwrap());
+    let all = schemas("txn");
+    let points = fixtures::points("txn").unwrap();
     let first = points.values().map(|point| point.tso.raw()).min().unwrap();
     let base = [source.as_str(), "-archive-timezone=UTC", "-c=2", "-txn-batch=5"];
     let stop = format!("-stop-tso={first}");

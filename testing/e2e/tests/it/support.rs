@@ -146,7 +146,8 @@ impl Reparo {
 /// The standard output and standard error of a program. If it failed, an error with both.
 pub(crate) fn output_of(output: Output) -> Result<(String, String), String> {
     let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
-    let (out, err) = (text(output.stdout), text(output.stderr));
+    let out = text(output.stdout);
+    let err = text(output.stderr);
     if output.status.success() { Ok((out, err)) } else { Err(format!("{}\n{out}{err}", output.status)) }
 }
 

@@ -96,7 +96,8 @@ fn into_file(file: &Path) -> String {
 async fn tables_are_copied_as_they_were() {
     let system = replayed("txn").await;
     let live = live_server(&system, Ts::new(last_commit_ts("txn")), &[]);
-    let (before, other) = (live.dump_all().unwrap(), Mariadb::start().unwrap());
+    let before = live.dump_all().unwrap();
+    let other = Mariadb::start().unwrap();
     let databases = ["bank", "churn"];
     // churn.hist has no key, and its columns change later. churn.bigtxn is created later.
     let tables = "-table=bank.*,churn.t0,churn.bigtxn";
@@ -177,7 +178,8 @@ async fn a_dropped_table_needs_another_way() {
 async fn tidb_reads_the_moment_itself_while_it_can() {
     let system = replayed("txn").await;
     // The live tables are older than the last binlogs, as if those were written meanwhile.
-    let (moment, present) = (point("txn", "t006"), point("txn", "t012"));
+    let moment = point("txn", "t006");
+    let present = point("txn", "t012");
     let [then, live] = [moment, present].map(|at| live_server(&system, at, &[TidbSnapshots::VERSION]));
     let moments = &[(moment, &then), (present, &live)];
     let folder = tempfile::tempdir().unwrap();
@@ -232,7 +234,8 @@ async fn long_rows_are_copied_and_gaps_are_reported() {
         (1..=100).map(|id| (id, Some(row(id)))).collect()
     };
     source.put("long", rows(b'a')).await.unwrap();
-    let (earlier, moment) = (source.contents(), source.last_commit());
+    let earlier = source.contents();
+    let moment = source.last_commit();
     source.put("long", rows(b'b')).await.unwrap();
 
     // MariaDB's default. A query with the values of all rows would be longer.
@@ -245,7 +248,8 @@ async fn long_rows_are_copied_and_gaps_are_reported() {
     };
     restore(source.last_commit(), &["-into", &into]).unwrap();
     let schema = earlier.tables.keys().next().unwrap().0.clone();
-    let (long, file) = (format!("-table={schema}.long"), folder.path().join("copy.db"));
+    let long = format!("-table={schema}.long");
+    let file = folder.path().join("copy.db");
     restore(moment, &["-live", &into, &long, "-into", &into_file(&file)]).unwrap();
     assert_same(&earlier, &selected(sqlite::contents(&file).await, &[&schema]), &Comparison::exact());
 

@@ -25,7 +25,8 @@ pub(crate) struct Source {
 
 impl Source {
     pub(crate) async fn start() -> Result<Self> {
-        let (system, present) = (replayed("types").await, Ts::new(last_commit_ts("types")));
+        let system = replayed("types").await;
+        let present = Ts::new(last_commit_ts("types"));
         let tidb = live_server(&system, present, &[TidbSnapshots::VERSION]);
         tidb.sql(&format!(
             "CREATE TABLE mysql.tidb_ddl_job (job_meta BLOB);
@@ -134,7 +135,8 @@ async fn a_wider_filter_and_a_new_route_bring_their_tables() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_first_copy_refuses_what_is_wrong_and_outlasts_a_full_destination_and_gc() -> Result<()> {
-    let (source, server) = (Source::start().await?, Mariadb::start()?);
+    let source = Source::start().await?;
+    let server = Mariadb::start()?;
     let mut replica = source.replica(Some(*server), TWO_TABLES)?;
     let other_cluster = "UPDATE mysql.tidb SET VARIABLE_VALUE = REVERSE(VARIABLE_VALUE)";
     source.tidb.sql(other_cluster)?;
@@ -169,7 +171,8 @@ async fn a_first_copy_refuses_what_is_wrong_and_outlasts_a_full_destination_and_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn after_a_restore_only_an_order_copies_what_differs_on_purpose() -> Result<()> {
-    let (source, server) = (Source::start().await?, Mariadb::start()?);
+    let source = Source::start().await?;
+    let server = Mariadb::start()?;
     source.system.restore(&server, last_commit_ts("types"))?;
     let mut replica = source.replica(Some(*server), TWO_TABLES)?;
     replica.start(&["-initial-commit-ts=-1"])?;

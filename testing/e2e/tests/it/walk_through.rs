@@ -130,7 +130,8 @@ async fn rows_come_back_with_the_commands_of_the_recovery_page() {
     system.cluster.set_tso_floor(points["before_drop"].tso);
 
     // The database in use, and an empty one for the restore.
-    let (live, restored) = (Mariadb::start().unwrap(), Mariadb::start().unwrap());
+    let live = Mariadb::start().unwrap();
+    let restored = Mariadb::start().unwrap();
     let mut reader = Reader::new(&system, &live, &restored);
     system.restore(&live, points["full_backup"].tso.raw()).unwrap();
     let (_tidb, port) = tidb_with_rows_of(&live, points["full_backup"].tso);

@@ -41,8 +41,10 @@ async fn a_new_file_is_restored_and_continued_with_a_warning() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_with_other_tables_needs_a_stop() {
-    let (system, server) = (replayed("seed").await, Mariadb::start().unwrap());
-    let (reparo, pd) = (Reparo::into(&server), format!("-pd-urls={}", system.cluster.url()));
+    let system = replayed("seed").await;
+    let server = Mariadb::start().unwrap();
+    let reparo = Reparo::into(&server);
+    let pd = format!("-pd-urls={}", system.cluster.url());
     server.sql("CREATE DATABASE shop; CREATE TABLE shop.orders (id INT)").unwrap();
     assert!(reparo.run(None, &["-from-pump", &pd]).unwrap_err().contains("needs a stop"));
     assert_eq!(server.databases().unwrap(), ["shop"]);

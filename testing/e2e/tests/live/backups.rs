@@ -14,7 +14,8 @@ pub(crate) fn table_as_it_was(site: &mut Site) -> anyhow::Result<()> {
     let moment = site.source.now()?;
     bank.work()?;
     for target in Target::ALL {
-        let (live, into) = (site.source.client().url(), site.client(target).url());
+        let live = site.source.client().url();
+        let into = site.client(target).url();
         reparo(&[
             "restore",
             "-live",
@@ -32,7 +33,8 @@ pub(crate) fn table_as_it_was(site: &mut Site) -> anyhow::Result<()> {
 
 /// TiDB hides what a DDL drops some steps before the commit_ts that reparo shows for it.
 pub(crate) fn table_before_a_drop(site: &mut Site) -> anyhow::Result<()> {
-    let (source, into) = (site.source.client(), site.client(Target::Mysql));
+    let source = site.source.client();
+    let into = site.client(Target::Mysql);
     for accident in [
         "ALTER TABLE gone.t DROP PARTITION p0",
         "ALTER TABLE gone.t DROP COLUMN note",
@@ -63,8 +65,8 @@ pub(crate) fn by_reparo(site: &mut Site) -> anyhow::Result<()> {
 }
 
 pub(crate) fn by_dumpling(site: &mut Site) -> anyhow::Result<()> {
-    let (dumpling, port) =
-        (site.programs.find("dumpling").context("no dumpling")?, site.source.client().port());
+    let dumpling = site.programs.find("dumpling").context("no dumpling")?;
+    let port = site.source.client().port();
     let back_up = |dir: &Path| {
         let flags = [
             "--host=127.0.0.1".to_owned(),
@@ -113,7 +115,8 @@ fn restore_after_backup(
     restore: impl FnOnce(&Site, &Path, &[String]) -> anyhow::Result<String>,
     target: Target,
 ) -> anyhow::Result<()> {
-    let (folder, bank) = (tempfile::tempdir()?, Bank::open(site.source.client())?);
+    let folder = tempfile::tempdir()?;
+    let bank = Bank::open(site.source.client())?;
     let dir = folder.path().join("backup");
     bank.work()?;
     back_up(&dir)?;

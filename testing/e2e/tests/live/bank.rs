@@ -45,7 +45,8 @@ impl Bank {
         let seed = std::env::var("BINLOG_SEED").ok().and_then(|seed| seed.parse().ok());
         let seed: u32 = seed.unwrap_or_else(rand::random);
         eprintln!("to repeat the transfers: BINLOG_SEED={seed}");
-        let (state, runtime) = (Arc::<State>::default(), Runtime::new()?);
+        let state = Arc::<State>::default();
+        let runtime = Runtime::new()?;
         let start = |number| {
             let random = SmallRng::seed_from_u64(u64::from(seed) + number);
             runtime.spawn(transfer_money(source, Arc::clone(&state), random))
@@ -78,8 +79,10 @@ async fn transfer_money(source: SqlClient, state: Arc<State>, mut random: SmallR
             session = connect(source).await.ok();
             continue;
         };
-        let (payer, payee) = (random.random_range(0..ACCOUNTS), random.random_range(0..ACCOUNTS));
-        let (amount, commits) = (random.random_range(1..50), random.random_ratio(9, 10));
+        let payer = random.random_range(0..ACCOUNTS);
+        let payee = random.random_range(0..ACCOUNTS);
+        let amount = random.random_range(1..50);
+        let commits = random.random_ratio(9, 10);
         let statements = [
             format!("BEGIN {}", if random.random() { "OPTIMISTIC" } else { "PESSIMISTIC" }),
             format!(

@@ -14,7 +14,8 @@ pub(crate) fn of_all_pairs(site: &mut Site) -> Result<()> {
     let chosen = std::env::var("BINLOG_TYPES").ok();
     let is_chosen =
         |ty: &&Type| chosen.as_ref().is_none_or(|names| names.split(',').any(|name| name == ty.name));
-    let (oracle, mut total) = (Oracle::start(site)?, Verdict::default());
+    let oracle = Oracle::start(site)?;
+    let mut total = Verdict::default();
     for old in TYPES.iter().filter(is_chosen) {
         let fitting = fitting_values(site.source.client(), old)?;
         let targets = TYPES.iter().zip(&fitting).filter(|(new, _)| new.name != old.name);
@@ -62,7 +63,8 @@ async fn fitting_values(source: SqlClient, old: &Type) -> Result<Vec<Vec<&'stati
         columns.join(", "),
         rows.join(", ")
     ))?;
-    let (mut sessions, mut fitting) = (Sessions::new(source), Vec::new());
+    let mut sessions = Sessions::new(source);
+    let mut fitting = Vec::new();
     ensure!(sessions.run(0, "BEGIN OPTIMISTIC").await?.is_ok());
     for new in &TYPES {
         let mut values = Vec::new();

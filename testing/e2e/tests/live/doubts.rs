@@ -7,8 +7,10 @@ use crate::site::{PATIENCE, Site, Target, reparo};
 
 /// BR puts rows into the source as files.
 pub(crate) fn br_into_the_source(site: &mut Site) -> anyhow::Result<()> {
-    let (br, source) = (site.programs.find("br").context("no br")?, site.source.client());
-    let (folder, pd) = (tempfile::tempdir()?, site.source.pd_address());
+    let br = site.programs.find("br").context("no br")?;
+    let source = site.source.client();
+    let folder = tempfile::tempdir()?;
+    let pd = site.source.pd_address();
     let run = |command: &str| {
         let storage = format!("--storage=local://{}", folder.path().display());
         let flags = [command, "db", "--db=filled", "--check-requirements=false", "--log-file=br.log"];
@@ -36,7 +38,8 @@ pub(crate) fn br_into_the_source(site: &mut Site) -> anyhow::Result<()> {
 
 /// Follows "Bring the tables back into TiDB" for a table with a foreign key.
 pub(crate) fn table_with_a_foreign_key_comes_back(site: &mut Site) -> anyhow::Result<()> {
-    let (source, folder) = (site.source.client(), tempfile::tempdir()?);
+    let source = site.source.client();
+    let folder = tempfile::tempdir()?;
     let backup = folder.path().join("backup").display().to_string();
     source.sql(
         "CREATE DATABASE shop; USE shop; CREATE TABLE orders (id INT PRIMARY KEY);

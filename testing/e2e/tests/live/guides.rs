@@ -26,7 +26,8 @@ struct Reader {
 }
 
 pub(crate) fn follow(site: &mut Site) -> Result<()> {
-    let (source, mysql) = (TidbCluster::without_tidb(&site.programs, true)?, site.client(Target::Mysql));
+    let source = TidbCluster::without_tidb(&site.programs, true)?;
+    let mysql = site.client(Target::Mysql);
     let mut reader = Reader { manual: Manual::read()?, source, mysql, bucket: S3Server::start() };
     let _pump = reader.start_cluster()?;
     reader.recover()?;
@@ -105,7 +106,8 @@ impl Reader {
     }
 
     fn recover(&mut self) -> Result<()> {
-        let (commit_ts, tidb) = (self.make_mistake()?, self.source.client());
+        let commit_ts = self.make_mistake()?;
+        let tidb = self.source.client();
         for (page, part, expected) in [
             ("recovery", "hold", "No pump deletes binlogs"),
             ("console", "hold", "No pump deletes binlogs"),
@@ -148,7 +150,8 @@ impl Reader {
         manual.run("output", "check", "true")?;
         drop_databases(mysql)?;
 
-        let (archive, now) = (bucket.url("archive"), source.now()?.to_string());
+        let archive = bucket.url("archive");
+        let now = source.now()?.to_string();
         ensure!(wait_until(PATIENCE, || reparo(&["look", "-from", &archive, "-stop", &now]).is_ok()));
         manual.replace("-full-backup DIR", "-full-backup backups/monday");
         ["window", "restore", "verify"]
@@ -213,8 +216,8 @@ impl Reader {
         manual.write("arbiter.toml", &format!("[down]\nhost = '127.0.0.1'\nport = {}", mysql.port()))?;
         let arbiters = [manual.start("kafka", "arbiter.toml", "")?, manual.start("kafka", "copy.db", "")?];
         expect_orders(*mysql).with_context(|| arbiters[0].output())?;
-        let (from, into) =
-            (format!("pd://{}", source.pd_address()), format!("sqlite:{}", manual.path("copy.db").display()));
+        let from = format!("pd://{}", source.pd_address());
+        let into = format!("sqlite:{}", manual.path("copy.db").display());
         let check = [
             "check",
             "-from",
@@ -243,7 +246,8 @@ impl Reader {
 
     fn operate(&mut self) -> Result<()> {
         let Reader { manual, source, mysql, .. } = self;
-        let (pd, port) = (source.pd_url(), mysql.port());
+        let pd = source.pd_url();
+        let port = mysql.port();
         let syncer = format!(
             "replicate-do-db = ['shop']\nrelay.log-dir = 'relay'\nto = {{ host = '127.0.0.1', port = {port} }}"
         );

@@ -45,19 +45,23 @@ fn main() -> anyhow::Result<ExitCode> {
         record::record(&programs.context(NEEDS_CLUSTER)?, &Scenario::named(&name)?)?;
         return Ok(ExitCode::SUCCESS);
     }
-    let (scenarios, live) = (Scenario::all()?, Live { programs, site: Arc::default() });
+    let scenarios = Scenario::all()?;
+    let live = Live { programs, site: Arc::default() };
     let repeats = || generator::seeds_repeat_and_differ().map_err(failure);
     let mut trials = vec![Trial::test("generator::seeds_repeat_and_differ", repeats)];
     for mode in Mode::ALL {
         for scenario in &scenarios {
             if mode.has_recording(&scenario.name) {
-                let (name, scenario) = (format!("recorded::{mode}::{}", scenario.name), scenario.clone());
+                let name = format!("recorded::{mode}::{}", scenario.name);
+                let scenario = scenario.clone();
                 trials.push(Trial::test(name, move || replay::replay(mode, &scenario).map_err(failure)));
             }
-            let (needs, own) = (Needs { version: scenario.needs, program: None }, scenario.clone());
+            let needs = Needs { version: scenario.needs, program: None };
+            let own = scenario.clone();
             trials.push(live.trial(mode, &scenario.name, needs, move |site| replicate::check(site, &own)));
             if !scenario.name.starts_with("undo-") {
-                let (name, own) = (format!("upkeep_of_{}", scenario.name), scenario.clone());
+                let name = format!("upkeep_of_{}", scenario.name);
+                let own = scenario.clone();
                 trials.push(live.trial(mode, &name, needs, move |site| upkeep::scenario(site, &own)));
             }
         }
@@ -168,7 +172,8 @@ impl Live {
         needs: Needs,
         test: impl FnOnce(&mut Site) -> anyhow::Result<()> + Send + 'static,
     ) -> Trial {
-        let (programs, shared) = (self.programs.clone(), Arc::clone(&self.site));
+        let programs = self.programs.clone();
+        let shared = Arc::clone(&self.site);
         let run = move || {
             let programs = programs.context(NEEDS_CLUSTER)?;
             if let Some(reason) = lack(&programs, mode, needs) {

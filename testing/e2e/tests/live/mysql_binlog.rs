@@ -33,7 +33,8 @@ fn expect_replica(site: &Site, server: &BinlogServer, replica: &SqlServer) -> Re
 }
 
 pub(crate) fn snapshots_under_writes(site: &mut Site) -> Result<()> {
-    let (source, mut server) = (site.source.client(), server(site, "")?);
+    let source = site.source.client();
+    let mut server = server(site, "")?;
     let bank = Bank::open(source)?;
     bank.work()?;
     source.sql("CREATE TABLE bank.flags (f BIT(1)); INSERT INTO bank.flags VALUES (1)")?;
@@ -96,7 +97,8 @@ pub(crate) fn stops_before_a_doubt(site: &mut Site) -> Result<()> {
         server.drainer.launch(&[])?;
     }
     server.drainer.wait_for("give the clients")?;
-    let (log, file) = (server.drainer.log(), server.dir().join("tidb-bin.000001").display().to_string());
+    let log = server.drainer.log();
+    let file = server.dir().join("tidb-bin.000001").display().to_string();
     ensure!(!server.run("mysqlbinlog", &[&file])?.contains("CREATE TABLE"));
     let accepted = log
         .split("-accept-doubts-through ")

@@ -22,7 +22,8 @@ pub(crate) struct Node {
 impl Node {
     /// Starts the program `name` with a new address and data directory. `config` is the text of its configuration file.
     pub(crate) fn start(name: &'static str, pd_url: &str, config: &str) -> anyhow::Result<Self> {
-        let (folder, port) = (tempfile::tempdir()?, free_port());
+        let folder = tempfile::tempdir()?;
+        let port = free_port();
         let file = folder.path().join("config.toml");
         std::fs::write(&file, config)?;
         let flags = vec![

@@ -215,7 +215,8 @@ fn config(destination: SqlClient, start: Ts, scenarios: &[Scenario]) -> String {
 }
 
 fn run_all(site: &Site, scenarios: &[Scenario], victim: Option<&mut Node>) -> Result<Verdict> {
-    let (next, source) = (AtomicUsize::new(0), &site.source);
+    let next = AtomicUsize::new(0);
+    let source = &site.source;
     let work = || {
         let mut total = Outcome::default();
         while let Some(scenario) = scenarios.get(next.fetch_add(1, Ordering::Relaxed)) {
@@ -322,7 +323,8 @@ impl<'a> Case<'a> {
     }
 
     fn judge(&self, site: &Site, expected: &Contents, verdict: &mut Verdict) -> Result<()> {
-        let (place, found) = (self.place, Contents::read(self.client)?);
+        let place = self.place;
+        let found = Contents::read(self.client)?;
         let comparison = Comparison::by_types_in(&self.client)?;
         let difference = |name: &Name, expected: Option<&TableContents>, found: Option<&TableContents>| {
             let only = |rows: Option<&TableContents>| DatabaseContents {

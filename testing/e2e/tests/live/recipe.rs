@@ -89,8 +89,11 @@ fn wait_for(site: &Site, replica: SqlClient) -> Result<()> {
 
 /// The recipe as it is known: three pumps, the relay log of a running drainer, and two times in `reparo.toml`.
 pub(crate) fn from_the_relay_log(site: &mut Site) -> Result<()> {
-    let (source, mysql, folder) = (site.source.client(), site.client(Target::Mysql), tempfile::tempdir()?);
-    let (dir, pd) = (folder.path(), site.source.pd_url());
+    let source = site.source.client();
+    let mysql = site.client(Target::Mysql);
+    let folder = tempfile::tempdir()?;
+    let dir = folder.path();
+    let pd = site.source.pd_url();
     let third = Node::start(
         "pump",
         &pd,
@@ -112,7 +115,8 @@ pub(crate) fn from_the_relay_log(site: &mut Site) -> Result<()> {
     source.sql(
         "DELETE FROM shop.orders WHERE id = 2; UPDATE Billing.Bills SET sum = 11; UPDATE kept.t SET v = 1",
     )?;
-    let (stop, stop_ts) = (note_the_time(site)?, site.source.now()?);
+    let stop = note_the_time(site)?;
+    let stop_ts = site.source.now()?;
     source.sql("INSERT INTO shop.log VALUES (2)")?;
     let later = note_the_time(site)?;
     let restore = |start: &str, stop: &str, flags: &str| {
@@ -165,7 +169,9 @@ fn kill_after_the_rename(source: SqlClient, dir: &Path, command: &str) -> Result
 
 /// The first way of the page, with DDL and keyless rows. A replica with `-source` must follow.
 pub(crate) fn from_the_pumps(site: &mut Site) -> Result<()> {
-    let (source, mariadb, folder) = (site.source.client(), Mariadb::start()?, tempfile::tempdir()?);
+    let source = site.source.client();
+    let mariadb = Mariadb::start()?;
+    let folder = tempfile::tempdir()?;
     let dir = folder.path();
     let mut replica =
         Replica::new(&program("drainer"), &site.source.pd_url(), &source.url(), Some(*mariadb))?;
@@ -178,7 +184,8 @@ pub(crate) fn from_the_pumps(site: &mut Site) -> Result<()> {
          RENAME TABLE log TO journal; CREATE VIEW cheap AS SELECT id FROM orders WHERE price < 6; UPDATE kept.t SET v = 1",
     )?;
     source.sql(NIGHTLY)?;
-    let (stop, stop_ts) = (note_the_time(site)?, site.source.now()?);
+    let stop = note_the_time(site)?;
+    let stop_ts = site.source.now()?;
     source.sql("USE shop; INSERT INTO young VALUES (2); INSERT INTO journal VALUES (3); DELETE FROM orders WHERE id = 1")?;
     let later_ts = site.source.now()?;
     source.sql(&format!("DELETE FROM shop.orders; {DROP}; {NIGHTLY}"))?;

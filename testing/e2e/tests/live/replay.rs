@@ -10,7 +10,8 @@ use crate::site::{Mode, PATIENCE, drop_databases, expect_contents};
 
 /// A replica in MySQL, and a restore to each point, must have the recorded tables.
 pub(crate) fn replay(mode: Mode, scenario: &Scenario) -> anyhow::Result<()> {
-    let (recording, mysql) = (mode.recording(&scenario.name), Mysql::start()?);
+    let recording = mode.recording(&scenario.name);
+    let mysql = Mysql::start()?;
     let points = fixtures::points(&recording)?;
     let mut system = match mode {
         Mode::Binlogs => System::start(&recording, 1)?,

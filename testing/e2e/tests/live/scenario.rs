@@ -117,7 +117,8 @@ impl Scenario {
             scenario.add_line(index + 1, line.trim()).with_context(|| format!("line {}", index + 1))?;
         }
         let point = |name: &str| scenario.steps.iter().position(|step| *step == Step::Point(name.to_owned()));
-        let (before, after) = (point(BEFORE_MISTAKE), point(AFTER_MISTAKE));
+        let before = point(BEFORE_MISTAKE);
+        let after = point(AFTER_MISTAKE);
         ensure!(before.is_some() == after.is_some() && before <= after, "`-- end` must follow `-- mistake`");
         scenario.add_point(END)?;
         Ok(scenario)
@@ -208,8 +209,10 @@ impl Scenario {
         &self,
         source: &TidbCluster,
     ) -> anyhow::Result<(BTreeMap<String, Ts>, Outcome)> {
-        let (mut sessions, mut session) = (Sessions::new(source.client()), 0);
-        let (mut points, mut outcome) = (BTreeMap::new(), Outcome::default());
+        let mut sessions = Sessions::new(source.client());
+        let mut session = 0;
+        let mut points = BTreeMap::new();
+        let mut outcome = Outcome::default();
         for step in &self.steps {
             match step {
                 Step::Point(name) => _ = points.insert(name.clone(), source.now()?),
@@ -240,7 +243,8 @@ impl Scenario {
         let range =
             [format!("-after-tso={}", point(BEFORE_MISTAKE)), format!("-stop={}", point(AFTER_MISTAKE))];
         let output = reparo(&[&range[..], &self.undo_flags].concat())?;
-        let (script, report) = (String::from_utf8(output.stdout)?, String::from_utf8(output.stderr)?);
+        let script = String::from_utf8(output.stdout)?;
+        let report = String::from_utf8(output.stderr)?;
         let has_outcome = report.ends_with(&format!(" back, {} are left\n", self.undo_leaves));
         ensure!(has_outcome && output.status.success() == (self.undo_leaves == 0), "{report}");
         client.run_script(&script).and_then(|()| self.run_checks(client)).context(script)

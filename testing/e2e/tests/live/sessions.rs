@@ -50,7 +50,9 @@ impl Sessions {
     /// Starts a DDL. Returns when it has ended, or waits for a transaction.
     pub(crate) async fn start(&mut self, session: u32, sql: &str) -> Result<()> {
         let task = tokio::spawn(execute(self.take(session).await?, sql.to_owned()));
-        let (started, mut observer, mut sightings) = (Instant::now(), self.take(u32::MAX).await?, 0);
+        let started = Instant::now();
+        let mut observer = self.take(u32::MAX).await?;
+        let mut sightings = 0;
         // Each step of a DDL shows up for a moment, even if no transaction holds it up.
         while !task.is_finished() && sightings < 2 && started.elapsed() < DDL_START {
             sleep(Duration::from_millis(100)).await;

@@ -88,7 +88,8 @@ impl Site {
         let mut source = TidbCluster::without_tidb(programs, mode == Mode::Binlogs)?;
         // After each kill of TiDB, the default would hold the pumps for more than three minutes.
         let settings = "gen-binlog-interval = 1\nrollback-after = '30s'";
-        let (pd_url, config) = (source.pd_url(), format!("capture = {}\n{settings}", mode == Mode::Capture));
+        let pd_url = source.pd_url();
+        let config = format!("capture = {}\n{settings}", mode == Mode::Capture);
         let start_pumps = || -> anyhow::Result<Vec<Node>> {
             (0..2).map(|_| Node::start("pump", &pd_url, &config)).collect()
         };
@@ -96,7 +97,8 @@ impl Site {
         let early_pumps = (mode == Mode::Binlogs).then(start_pumps).transpose()?;
         source.start(TidbPart::Tidb)?;
         let pumps = early_pumps.map_or_else(start_pumps, Ok)?;
-        let (programs, mysql) = (programs.clone(), Mysql::start()?);
+        let programs = programs.clone();
+        let mysql = Mysql::start()?;
         Ok(Site {
             mode,
             programs,
@@ -126,7 +128,8 @@ impl Site {
     /// Starts a drainer for each target. They apply the transactions above `after`.
     pub(crate) fn start_drainers(&mut self, targets: &[Target], after: Ts) -> anyhow::Result<()> {
         for &target in targets {
-            let (kind, port) = (target.db_type(), self.client(target).port());
+            let kind = target.db_type();
+            let port = self.client(target).port();
             let config = format!(
                 "initial-commit-ts = {after}\ndetect-interval = 1\n\
                  [syncer]\ndb-type = '{kind}'\nrecycle-bin = '24h'\n\
@@ -152,7 +155,8 @@ impl Site {
         let expected = self.truth(now)?;
         for index in 0..self.drainers.len() {
             let target = self.drainers[index].0;
-            let (client, drainer) = (self.client(target), &mut self.drainers[index].1);
+            let client = self.client(target);
+            let drainer = &mut self.drainers[index].1;
             let has_arrived = || checkpoint(&client).is_some_and(|reached| reached >= now.raw());
             wait_until(PATIENCE, || has_arrived() || !drainer.process.is_running());
             drainer.ensure_running().with_context(|| format!("replicating to {target:?}"))?;

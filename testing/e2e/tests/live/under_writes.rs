@@ -83,7 +83,8 @@ pub(crate) fn ddl(site: &mut Site) -> anyhow::Result<()> {
 pub(crate) fn selected_tables(site: &mut Site) -> anyhow::Result<()> {
     // The pumps of the first cluster capture everything, and would refuse this one.
     let cluster = site.second_cluster();
-    let (source, copy) = (cluster.client(), site.client(Target::Mysql));
+    let source = cluster.client();
+    let copy = site.client(Target::Mysql);
     let mut pump = Node::start("pump", &cluster.pd_url(), "capture = true\ndb = ['busy']")?;
     let start = cluster.now()?;
     source.sql("CREATE DATABASE other; CREATE TABLE other.t (id INT); INSERT INTO other.t VALUES (1)")?;
@@ -95,7 +96,8 @@ pub(crate) fn selected_tables(site: &mut Site) -> anyhow::Result<()> {
     )?;
     pump.restart()?;
     let from = format!("-from=pd://{}", cluster.pd_address());
-    let (after, stop) = (format!("-after-tso={start}"), format!("-stop={}", cluster.now()?));
+    let after = format!("-after-tso={start}");
+    let stop = format!("-stop={}", cluster.now()?);
     reparo(&["restore", &from, &after, &stop, "-db=busy", "-into", &copy.url()])?;
     expect_contents(&copy, &source.dump_all()?)?;
     let error = reparo(&["look", &from, &after, &stop, "-db=other"]).err().context("look has no error")?;
@@ -149,7 +151,8 @@ fn run_under_writes(source: SqlClient, ddls: &[(&str, &str)]) -> anyhow::Result<
         let table = format!("busy.t{number}");
         source.sql(&format!("CREATE TABLE {table} {definition}"))?;
         let alter = alter.replace("{table}", &table);
-        let (next_id, is_over) = (AtomicU32::new(0), AtomicBool::new(false));
+        let next_id = AtomicU32::new(0);
+        let is_over = AtomicBool::new(false);
         std::thread::scope(|threads| {
             let writers = [(); WRITERS].map(|()| threads.spawn(|| write(source, &table, &next_id, &is_over)));
             let altered = source.sql(&format!("DO SLEEP(0.5); {alter}; DO SLEEP(0.3)"));

@@ -20,7 +20,8 @@ const WAYS: [Way; 3] = [Way::Script, Way::OneTransaction, Way::Parts];
 fn mistake(site: &Site, statements: &str) -> anyhow::Result<Vec<String>> {
     let start_ts =
         site.source.client().sql(&format!("BEGIN; {statements}; SELECT @@tidb_current_ts; COMMIT"))?;
-    let (start_ts, stop) = (start_ts.trim(), site.source.now()?);
+    let start_ts = start_ts.trim();
+    let stop = site.source.now()?;
     Ok(vec![format!("-txn={start_ts}"), format!("-start={start_ts}"), format!("-stop={stop}")])
 }
 
@@ -143,7 +144,8 @@ const TYPES: [(&str, [&str; 3]); 20] = [
 
 /// Statements for many rows must write and find each type exactly, with a key and without one.
 pub(crate) fn every_type(site: &mut Site) -> anyhow::Result<()> {
-    let (source, mysql) = (site.source.client(), site.client(Target::Mysql));
+    let source = site.source.client();
+    let mysql = site.client(Target::Mysql);
     site.start_drainers(&[Target::Mysql], site.source.now()?)?;
     source.sql("CREATE DATABASE shop")?;
     let mut statements = Vec::new();
@@ -218,7 +220,8 @@ pub(crate) fn scans_no_table(site: &mut Site) -> anyhow::Result<()> {
             &[&changes[1], &changes[2], "-table=shop.by_*", &format!("-into={}", client.url())],
         )?;
         undo(site, client, way, &changes, &[])?;
-        let (keyed, keyless) = (scans("by_")?, scans("keyless")?);
+        let keyed = scans("by_")?;
+        let keyless = scans("keyless")?;
         ensure!(keyed.is_empty(), "{way:?} scans a table with a key:\n{keyed}");
         let count: u32 =
             keyless.lines().filter_map(|line| line.split('\t').next()?.parse::<u32>().ok()).sum();

@@ -26,7 +26,8 @@ struct Replicas {
 impl Replicas {
     /// Makes their first copies.
     fn start(site: &Site, syncer: &str) -> Result<Self> {
-        let (mariadb, mut all) = (Mariadb::start()?, Vec::new());
+        let mariadb = Mariadb::start()?;
+        let mut all = Vec::new();
         for server in
             [Some(site.client(Target::Mysql)), Some(site.client(Target::Tidb)), Some(*mariadb), None]
         {
@@ -69,7 +70,9 @@ pub(crate) fn scenario(site: &mut Site, scenario: &Scenario) -> Result<()> {
 
 /// Runs the blocks of "Your first replica".
 pub(crate) fn by_the_guide(site: &mut Site) -> Result<()> {
-    let (source, mysql, folder) = (site.source.client(), site.client(Target::Mysql), tempfile::tempdir()?);
+    let source = site.source.client();
+    let mysql = site.client(Target::Mysql);
+    let folder = tempfile::tempdir()?;
     source.sql(
         "CREATE DATABASE shop; CREATE TABLE shop.orders (id INT PRIMARY KEY); INSERT INTO shop.orders VALUES (1), (2);
          CREATE VIEW shop.z AS SELECT id FROM shop.orders; CREATE VIEW shop.zz AS SELECT SUM(id) s FROM shop.z",
@@ -126,7 +129,8 @@ fn large_tables(source: SqlClient) -> Result<()> {
 }
 
 pub(crate) fn under_faults(site: &mut Site) -> Result<()> {
-    let (source, mysql) = (site.source.client(), site.client(Target::Mysql));
+    let source = site.source.client();
+    let mysql = site.client(Target::Mysql);
     large_tables(source)?;
     let mut replica = replica(site, Some(mysql))?;
     replica.source = site.client(Target::Tidb).url();
@@ -203,9 +207,11 @@ pub(crate) fn under_writes(site: &mut Site) -> Result<()> {
         "ALTER TABLE bank.transfers DROP INDEX by_payer",
     ];
     let length = Duration::from_secs(std::env::var("BINLOG_SECONDS").map_or(Ok(40), |text| text.parse())?);
-    let (source, started_at) = (site.source.client(), Instant::now());
+    let source = site.source.client();
+    let started_at = Instant::now();
     let bank = Bank::open(source)?;
-    let (mut replicas, mut comparisons) = (Replicas::start(site, "")?, 0);
+    let mut replicas = Replicas::start(site, "")?;
+    let mut comparisons = 0;
     for ddl in DDLS.iter().cycle().take_while(|_| started_at.elapsed() < length) {
         for replica in &mut replicas.all {
             replica.start(&["-copy", "-compare-every=1ms"])?;
@@ -274,7 +280,8 @@ pub(crate) fn without_an_operator(site: &mut Site) -> Result<()> {
 
 /// An import without a trace leaves a replica as this test does: without rows that the source has.
 pub(crate) fn a_delete_finds_no_row(site: &mut Site) -> Result<()> {
-    let (source, mysql) = (site.source.client(), site.client(Target::Mysql));
+    let source = site.source.client();
+    let mysql = site.client(Target::Mysql);
     source.sql(
         "CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY); INSERT INTO shop.t VALUES (1), (2)",
     )?;

@@ -241,7 +241,8 @@ impl Process {
 
     /// Holds back TiKV's GC, and asks about the prewrites that are due.
     fn check_unresolved(&mut self, tikv: &mut Tikv, scheduler: &mut Scheduler) {
-        let (now, unresolved) = (scheduler.now, self.store.pairing.unresolved(usize::MAX, scheduler.now));
+        let now = scheduler.now;
+        let unresolved = self.store.pairing.unresolved(usize::MAX, scheduler.now);
         let old = unresolved.iter().filter(|prewrite| prewrite.age >= Duration::from_secs(10));
         tikv.set_service_safe_point(
             self.number,

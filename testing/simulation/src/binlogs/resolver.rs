@@ -21,7 +21,8 @@ pub(super) enum Location {
 }
 
 pub(super) fn ask_tikv(tikv: &mut Tikv, query: &Query, watermark: CommitTs, time: Duration) -> OutcomeReply {
-    let (prewrite, now) = (&query.prewrite, tikv.next_ts(time));
+    let prewrite = &query.prewrite;
+    let now = tikv.next_ts(time);
     let OutcomeQuery::Status { rollback_if_not_exist } = query.kind else {
         return match tikv.status(prewrite.start_ts) {
             TxnStatus::Locked { .. } => OutcomeReply::Locked { ends_in: Duration::ZERO },

@@ -42,7 +42,8 @@ fn info(payload: &Bytes) -> PrewriteInfo {
 impl Store {
     pub(super) fn open(disk: Disk, incarnation: u64, now: Duration) -> Self {
         let mut pairing = Pairing::new(disk.current.watermark, CommitTs::ZERO, 0);
-        let (mut prewrites, mut commits) = (disk.current.prewrites.clone(), Vec::new());
+        let mut prewrites = disk.current.prewrites.clone();
+        let mut commits = Vec::new();
         for (&start_ts, marker) in &disk.current.markers {
             let info = prewrites.remove(&start_ts).as_ref().map(info);
             match *marker {
@@ -63,7 +64,8 @@ impl Store {
         pairing.mark_prewrites_recovered();
         commits.sort_by_key(FinishedRecord::id);
         commits.into_iter().for_each(|commit| pairing.recover_commit(commit));
-        let (records, watermark) = (disk.flushed_records.clone(), disk.current.watermark);
+        let records = disk.flushed_records.clone();
+        let watermark = disk.current.watermark;
         let log = Log { incarnation, records, watermark, ..Log::default() };
         let mut store =
             Store { pairing, log, disk, batch: Vec::new(), unflushed: Vec::new(), flushing: None };

@@ -55,7 +55,8 @@ impl Tidb {
         scheduler.soon(Event::Tidb(TidbEvent::Begin));
         let timeout = Duration::from_millis(*[10, 300, 15_000].choose(&mut scheduler.rng).unwrap());
         let remaining_transactions = scheduler.rng.random_range(5..60);
-        let (running, commit_pumps) = (BTreeMap::new(), BTreeMap::new());
+        let running = BTreeMap::new();
+        let commit_pumps = BTreeMap::new();
         Tidb { pump_count, timeout, remaining_transactions, running, commit_pumps }
     }
 
@@ -143,8 +144,8 @@ impl Tidb {
         if changes.is_empty() {
             return;
         }
-        let (start_ts, is_faulty) =
-            (tikv.next_ts(scheduler.now).into(), scheduler.chance(scheduler.faults.faulty_client));
+        let start_ts = tikv.next_ts(scheduler.now).into();
+        let is_faulty = scheduler.chance(scheduler.faults.faulty_client);
         let transaction = Transaction {
             start_ts,
             changes,
@@ -166,8 +167,8 @@ impl Tidb {
         let rng = &mut scheduler.rng;
         let undecided = self.running.values().filter(|other| other.outcome.is_none());
         let others: Vec<&Change> = undecided.flat_map(|other| &other.changes).collect();
-        let (free_keys, count) =
-            ((0..KEYS).filter(|key| others.iter().all(|c| c.key != *key)), rng.random_range(1..=3));
+        let free_keys = (0..KEYS).filter(|key| others.iter().all(|c| c.key != *key));
+        let count = rng.random_range(1..=3);
         let keys = free_keys.choose_multiple(rng, count);
         let current = |key| truth.value_at(key, CommitTs::MAX);
         let used =
@@ -221,7 +222,8 @@ impl Tidb {
 
     fn commit(&mut self, start_ts: StartTs, tikv: &mut Tikv, scheduler: &mut Scheduler, truth: &mut Truth) {
         let Transaction { commit_ts, changes, is_faulty, .. } = &self.running[&start_ts];
-        let (id, is_faulty) = (RecordId { commit_ts: commit_ts.unwrap(), start_ts }, *is_faulty);
+        let id = RecordId { commit_ts: commit_ts.unwrap(), start_ts };
+        let is_faulty = *is_faulty;
         let is_unknown = !is_faulty && scheduler.chance(scheduler.faults.unknown_commit);
         if (is_unknown && scheduler.chance(0.3)) || !tikv.commit(start_ts, id.commit_ts) {
             self.commit_pumps.remove(&id);
@@ -255,7 +257,8 @@ impl Transaction {
     }
 
     fn prewrite(&self) -> Write {
-        let (key, payload) = (Bytes::from_static(b"key"), rows::encode(&self.changes));
+        let key = Bytes::from_static(b"key");
+        let payload = rows::encode(&self.changes);
         Write::Prewrite(Prewrite {
             start_ts: self.start_ts,
             schema_version: SchemaVersion(1),

@@ -46,7 +46,8 @@ impl Capture {
             0..50 => self.tikv.transactions.begin(&self.tikv.keys, &mut scheduler.rng),
             50..60 => self.change_region(scheduler),
             60..62 => {
-                let (store, now) = (scheduler.rng.random_range(1..=STORES), scheduler.now);
+                let store = scheduler.rng.random_range(1..=STORES);
+                let now = scheduler.now;
                 self.tikv.down.insert(store, now + scheduler.up_to(Duration::from_secs(5)));
                 self.replicas.iter_mut().for_each(|replica| replica.stream_broken(store, now));
             }
@@ -57,7 +58,8 @@ impl Capture {
     }
 
     fn change_region(&mut self, scheduler: &mut Scheduler) {
-        let (rng, regions) = (&mut scheduler.rng, &mut self.tikv.regions);
+        let rng = &mut scheduler.rng;
+        let regions = &mut self.tikv.regions;
         let key = encode(self.tikv.keys.choose(rng).unwrap());
         let changed: Vec<u64> = match rng.random_range(0..4) {
             0 | 1 => regions.split(key, rng.random()).into_iter().collect(),

@@ -76,7 +76,8 @@ impl Replica {
                 self.log.captured_after = Some(range.through);
             }
             self.log.gaps.push(Gap { range, reason: GapReason::NotCaptured });
-            (self.log.watermark, self.flushed_through) = (range.through, range.through);
+            self.log.watermark = range.through;
+            self.flushed_through = range.through;
         }
         self.log.incarnation += 1;
         self.client = ChangeFeed::new(tikv.ranges.clone(), self.log.watermark, self.limit.clone());
@@ -96,7 +97,8 @@ impl Replica {
         if scheduler.chance(0.1) {
             self.record(tikv, scheduler);
         }
-        let (now, rng) = (scheduler.now, &mut scheduler.rng);
+        let now = scheduler.now;
+        let rng = &mut scheduler.rng;
         let store = rng.random_range(1..=STORES);
         let Tikv { regions, transactions, down, .. } = tikv;
         match rng.random_range(0..100) {
@@ -120,7 +122,8 @@ impl Replica {
     }
 
     fn answer(&mut self, tikv: &mut Tikv, scheduler: &mut Scheduler) -> Vec<Sent> {
-        let (now, rng) = (scheduler.now, &mut scheduler.rng);
+        let now = scheduler.now;
+        let rng = &mut scheduler.rng;
         match self.answers.swap_remove(rng.random_range(0..self.answers.len())) {
             Answer::Regions(range) => {
                 self.client.regions_found(tikv.regions.scan(&range, rng.random_range(0..6)), now);

@@ -65,7 +65,9 @@ pub fn read(name: &str, file: &str) -> anyhow::Result<Vec<Frame>> {
     let mut frames = Vec::new();
     while bytes.has_remaining() {
         let time = Duration::from_nanos(bytes.get_u64_le());
-        let (store, kind, length) = (u64::from(bytes.get_u8()), bytes.get_u8(), bytes.get_u32_le());
+        let store = u64::from(bytes.get_u8());
+        let kind = bytes.get_u8();
+        let length = bytes.get_u32_le();
         let body = bytes.split_to(length as usize);
         let message = match kind {
             0 => Message::Request(ChangeDataRequest::decode(body)?),
@@ -85,7 +87,8 @@ pub(crate) fn idle_regions(count: u64) -> Vec<Frame> {
         _ => crate::fake_cluster::keys::encode(&[&b"t\x81"[..], &number.to_be_bytes()].concat()).into(),
     };
     let messages = (1..=count).flat_map(|region_id| {
-        let (start_key, end_key) = (boundary(region_id - 1), boundary(region_id));
+        let start_key = boundary(region_id - 1);
+        let end_key = boundary(region_id);
         let request =
             ChangeDataRequest { region_id, request_id: 1, start_key, end_key, ..Default::default() };
         [Message::Request(request), Message::Event(message_of_rows(region_id, 1, vec![initialized()]))]

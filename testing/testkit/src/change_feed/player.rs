@@ -192,7 +192,9 @@ impl Player {
             region_epoch: request.region_epoch,
             peers: vec![Peer { id: 1, store_id: store }],
         };
-        let (id, mut parts, mut deliveries) = (region.id, BTreeMap::new(), Vec::new());
+        let id = region.id;
+        let mut parts = BTreeMap::new();
+        let mut deliveries = Vec::new();
         if let Some(earlier) = self.recorded.remove(&(store, id)) {
             deliveries = earlier.deliver(store, |request_id| changed_region(id, request_id));
             // Otherwise, the recorded client gave up a subscription that it got no answer to.

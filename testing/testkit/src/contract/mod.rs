@@ -45,7 +45,8 @@ async fn check_hello(client: &mut Client) {
 }
 
 async fn check_oracle(client: &mut Client) {
-    let (first, second) = (client.timestamps(0).await, client.timestamps(10).await);
+    let first = client.timestamps(0).await;
+    let second = client.timestamps(10).await;
     assert!(second >= first + 10, "no timestamp is given out twice");
 }
 

@@ -58,7 +58,8 @@ impl<'a> Reader<'a> {
         assert!(fragment.commit_ts > self.complete, "a record at or below complete_through came after it");
         let expected =
             self.expected.get(self.whole).expect("a record that nobody wrote, or one that came twice");
-        let (commit_ts, start_ts) = (fragment.commit_ts, fragment.start_ts);
+        let commit_ts = fragment.commit_ts;
+        let start_ts = fragment.start_ts;
         assert_eq!((commit_ts, start_ts), (expected.commit_ts, expected.start_ts), "records come in order");
         assert_eq!(fragment.sequence, self.next, "fragments come in order");
         self.next += 1;
@@ -69,13 +70,15 @@ impl<'a> Reader<'a> {
                 self.unfinished.take().as_ref() == Some(&expected.body),
                 "the payload is what was written"
             );
-            (self.whole, self.next) = (self.whole + 1, 0);
+            self.whole = self.whole + 1;
+            self.next = 0;
         }
     }
 }
 
 async fn scan(client: &Client, written: &[Written], request: ScanRequest) -> Result<(), Status> {
-    let (after, through) = (request.after, request.through);
+    let after = request.after;
+    let through = request.through;
     let mut stream = client.store.clone().scan(request).await?.into_inner();
     let mut reader = Reader::new(written, after, through);
     while let Some(response) = timeout(PATIENCE, stream.message()).await.expect("the scan goes on")? {
@@ -164,7 +167,9 @@ pub(super) async fn check_schema(client: &mut Client) {
     {
         let request = SchemaRequest { after_version, need_job, ..missing };
         let mut stream = client.store.schema(request).await.expect("Schema").into_inner();
-        let (mut ids, mut steps, mut complete) = (Vec::new(), 0, 0);
+        let mut ids = Vec::new();
+        let mut steps = 0;
+        let mut complete = 0;
         while let Some(response) = stream.message().await.expect("Schema") {
             ids.extend(response.objects.iter().map(|object| object.id));
             steps += response.steps.len();

@@ -31,7 +31,9 @@ impl FeedService {
         let (store, _) = *feed.store_urls.iter().find(|(_, url)| *url == self.own).ok_or_else(unknown)?;
         let (sender, receiver) = unbounded_channel();
         feed.last_client += 1;
-        let (client, state, mut requests) = (feed.last_client, Arc::clone(&self.state), call.into_inner());
+        let client = feed.last_client;
+        let state = Arc::clone(&self.state);
+        let mut requests = call.into_inner();
         feed.streams.insert(client, (store, sender));
         tokio::spawn(async move {
             loop {

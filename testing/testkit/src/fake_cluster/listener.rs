@@ -39,7 +39,8 @@ async fn accept(listener: TcpListener, tls: Option<TlsAcceptor>, ready: mpsc::Un
             continue;
         };
         let _ = stream.set_nodelay(true);
-        let (ready, tls) = (ready.clone(), tls.clone());
+        let ready = ready.clone();
+        let tls = tls.clone();
         tokio::spawn(async move {
             match tls {
                 None => drop(ready.send(Either::Left(stream))),

@@ -202,7 +202,8 @@ impl Pd for PdService {
             points.insert(service, (safe_point, request.ttl));
         }
         let min_safe_point = lowest(&points).map_or(0, Ts::raw);
-        let (service_id, ttl) = (request.service_id, request.ttl);
+        let service_id = request.service_id;
+        let ttl = request.ttl;
         Ok(Response::new(UpdateServiceGcSafePointResponse { header, service_id, ttl, min_safe_point }))
     }
 }

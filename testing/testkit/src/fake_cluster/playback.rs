@@ -59,7 +59,8 @@ impl FakeCluster {
             store_urls.push((store, member.url.clone()));
             cluster.members.push(member);
         }
-        let (player, streams) = (Player::new(&frames), BTreeMap::new());
+        let player = Player::new(&frames);
+        let streams = BTreeMap::new();
         *cluster.state.feed.lock() = Some(Feed {
             player,
             store_urls,

@@ -200,7 +200,8 @@ impl Tikv for TikvService {
         request: Request<ResolveLockRequest>,
     ) -> Result<Response<ResolveLockResponse>, Status> {
         let request = request.into_inner();
-        let (regions, mut txns) = (self.state.regions.lock(), self.state.txns.lock());
+        let regions = self.state.regions.lock();
+        let mut txns = self.state.txns.lock();
         let is_in_region = |key: &Bytes| regions.check(request.context.as_ref(), key).is_ok();
         let locks = txns.prewrites.values().filter(|lock| lock.lock_version == request.start_version);
         for key in locks.map(|lock| lock.key.clone()).filter(is_in_region).collect::<Vec<_>>() {

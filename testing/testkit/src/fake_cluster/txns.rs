@@ -77,7 +77,8 @@ impl Txns {
             }
         }
         if let Some(lock) = self.prewrites.get(key) {
-            let (start_ts, primary) = (lock.lock_version, lock.primary_lock.clone());
+            let start_ts = lock.lock_version;
+            let primary = lock.primary_lock.clone();
             info.lock =
                 Some(MvccLock { r#type: lock.lock_type, start_ts, primary, short_value: Bytes::new() });
         }

@@ -103,7 +103,8 @@ pub(crate) fn cache() -> PathBuf {
 pub(super) fn run(command: &mut Command) -> anyhow::Result<()> {
     let output = command.stdin(Stdio::null()).output().with_context(|| format!("{command:?}"))?;
     if !output.status.success() {
-        let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+        let out = String::from_utf8_lossy(&output.stdout);
+        let err = String::from_utf8_lossy(&output.stderr);
         bail!("{command:?}: {}\n{out}{err}", output.status);
     }
     Ok(())

@@ -27,7 +27,8 @@ pub(super) fn request(port: u16, line: &str, headers: &[&str], body: &str) -> io
     let length = format!("Content-Length: {}", body.len());
     stream.write_all([&[line], headers, &[&length, "", body]].concat().join("\r\n").as_bytes())?;
 
-    let (mut reader, mut head) = (BufReader::new(stream), String::new());
+    let mut reader = BufReader::new(stream);
+    let mut head = String::new();
     while !head.ends_with("\r\n\r\n") && reader.read_line(&mut head)? > 0 {}
     let status = head.split(' ').nth(1).and_then(|status| status.parse().ok()).unwrap_or(0);
     let mut reply = Reply { status, head, body: String::new() };

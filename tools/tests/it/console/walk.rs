@@ -190,7 +190,8 @@ fn choose_transactions_with_conflicts(playground: &Playground, browser: &Browser
     browser.sees("Later changes of these rows are lost.");
     let command = browser.text("#commands code");
     assert!(text(&paste(&command, dir).stderr).contains("no conflicts"), "{command}");
-    let (apply, file) = (browser.text("#commands .command:last-of-type code"), browser.text("#download"));
+    let apply = browser.text("#commands .command:last-of-type code");
+    let file = browser.text("#download");
     assert!(
         apply.contains("-seen-tso"),
         "it must not overwrite changes that the page has not shown: {apply}"

@@ -55,13 +55,15 @@ fn both_formats_get_the_key_and_the_columns_that_they_lack() {
     let converted =
         RowConverter::new(&table, None).convert(HANDLE, Some(vec![NO_COLUMNS].into()), Some(format2));
     let ConvertedRow { mutation, split } = converted.unwrap().unwrap();
-    let (before, after) = (row([Some(7), Some(40), None]), row([Some(7), Some(41), None]));
+    let before = row([Some(7), Some(40), None]);
+    let after = row([Some(7), Some(41), None]);
     assert_eq!((decoded(&table, &mutation), split), (ChangeKind::Update { before, after }, None));
 }
 
 #[test]
 fn an_update_of_a_unique_value_can_be_split() {
-    let (old, new) = (stored(&[(3, Datum::Int(1))]), stored(&[(3, Datum::Int(2))]));
+    let old = stored(&[(3, Datum::Int(1))]);
+    let new = stored(&[(3, Datum::Int(2))]);
     let converted = RowConverter::new(&table(), None).convert(HANDLE, old, new).unwrap().unwrap();
     let expected = [
         ChangeKind::Delete(row([Some(7), None, Some(1)])),
@@ -72,13 +74,15 @@ fn an_update_of_a_unique_value_can_be_split() {
 
 #[test]
 fn rows_keep_their_old_shape_while_a_column_is_converted() {
-    let (before, text) = (table(), || Datum::Bytes("12".into()));
+    let before = table();
+    let text = || Datum::Bytes("12".into());
     let as_text = Column { id: 4, ty: ColumnType::varchar(10), ..before.columns[1].clone() };
 
     // TiDB first fills a hidden column of the new type.
     let mut filling = before.clone();
     filling.columns.push(Column { name: "_Col$_amount".into(), public: false, offset: 3, ..as_text.clone() });
-    let (old, new) = (stored(&[(2, Datum::Int(12))]), stored(&[(2, Datum::Int(12)), (4, text())]));
+    let old = stored(&[(2, Datum::Int(12))]);
+    let new = stored(&[(2, Datum::Int(12)), (4, text())]);
     assert_eq!(RowConverter::new(&filling, Some(&before)).convert(HANDLE, old, new).unwrap(), None);
 
     // Then that column replaces the old one. The job may be done only some steps later.

@@ -5,7 +5,8 @@ fn v(version: i64) -> SchemaVersion {
 }
 
 fn diff(version: i64, table: i64) -> Option<SchemaDiff> {
-    let (schema_id, table_id) = (1, TableId(table));
+    let schema_id = 1;
+    let table_id = TableId(table);
     Some(SchemaDiff {
         version: v(version),
         action: 5,

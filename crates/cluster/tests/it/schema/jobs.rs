@@ -45,7 +45,8 @@ async fn jobs_that_were_rolled_back_are_kept_and_do_not_hold_up_versions() {
     site.create(100, &table(10, "t", 1));
     site.settle().await;
     let job = |id: i64, version: i64| {
-        let (table, ts) = (10, site.cluster.now().raw());
+        let table = 10;
+        let ts = site.cluster.now().raw();
         format!(
             r#"{{"id":{id},"type":7,"schema_id":{DB},"table_id":{table},"state":3,"start_ts":{ts},"query":"…",
                 "binlog":{{"SchemaVersion":{version},"FinishedTS":{ts}}}}}"#

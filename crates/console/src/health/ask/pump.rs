@@ -33,7 +33,8 @@ pub(super) async fn ask(asker: &Asker, entry: &NodeStatus) -> Server<Pump> {
 
 fn disk(metrics: &Metrics) -> Option<Disk> {
     let size = |label| metrics.sum("binlog_pump_storage_storage_size_bytes", &[label]);
-    let (available, capacity) = (size("type=\"available\"")?, size("type=\"capacity\"")?);
+    let available = size("type=\"available\"")?;
+    let capacity = size("type=\"capacity\"")?;
     Some(Disk { available, capacity, ..Disk::default() })
 }
 

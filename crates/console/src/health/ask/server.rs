@@ -54,6 +54,7 @@ pub(super) fn read_metrics(reply: &Reply) -> Result<Metrics, Failure> {
 
 /// Compares two clocks. One showed a time in `theirs` while this machine's clock showed a time in `ours`.
 pub(super) fn clock_offset(theirs: Range<i64>, ours: Range<u64>) -> ClockOffset {
-    let (least, most) = (theirs.start - ours.end.cast_signed(), theirs.end - ours.start.cast_signed());
+    let least = theirs.start - ours.end.cast_signed();
+    let most = theirs.end - ours.start.cast_signed();
     ClockOffset { ahead_millis: least.midpoint(most), error_millis: (most - least).abs() / 2 }
 }

@@ -44,8 +44,8 @@ pub(super) fn check(state: &State, restore: &Restore, all: &mut Vec<Finding>) {
         findings.add(Problem, "invalid-entry", text, advice);
     }
     check_recording(state, findings);
-    let (text, wait) =
-        (restore.text.clone(), "Check the pumps and their archives, or give a longer -timeout.");
+    let text = restore.text.clone();
+    let wait = "Check the pumps and their archives, or give a longer -timeout.";
     match (&state.restorable, restore.verdict) {
         (Answer::Failed(_), Verdict::Unknown) => findings.add(Warning, "restore", text, wait),
         (Answer::Failed(_), _) => findings.add(Problem, "restore", text, "Do what the error says."),

@@ -64,7 +64,8 @@ fn check_retention(state: &State, checkpoint: CommitTs, if_gone: &str, findings:
     let purged: Vec<_> = state.answering_pumps().filter(|(_, pump)| pump.safe_point > checkpoint).collect();
     let replica_has_them = state.captures() && purged.len() < state.pumps.len();
     if let Some((entry, pump)) = purged.first().filter(|_| !replica_has_them) {
-        let (deleted, read) = (time_text(pump.safe_point.ts()), time_text(checkpoint.ts()));
+        let deleted = time_text(pump.safe_point.ts());
+        let read = time_text(checkpoint.ts());
         let text = format!(
             "Pump {} has deleted its binlogs up to {deleted}, but the checkpoint is at {read}.",
             entry.node_id
@@ -84,7 +85,8 @@ fn check_retention(state: &State, checkpoint: CommitTs, if_gone: &str, findings:
         }
         None => String::new(),
     };
-    let (lag, retention) = (duration_text(lag), duration_text(retention));
+    let lag = duration_text(lag);
+    let retention = duration_text(retention);
     let text = format!("It holds GC back: pumps keep {lag} of binlogs for it, instead of {retention}.{end}");
     findings.add(Warning, "holds-gc", text, format!("Let it catch up. {if_gone}"));
 }
@@ -137,8 +139,8 @@ fn check_status(state: &State, status: &DrainerStatus, findings: &mut Findings<'
         }
     }
     if !(status.accepted_gaps.is_empty() && status.skips.is_empty()) {
-        let (gaps, skips) =
-            (counted(status.accepted_gaps.len(), "gap"), counted(status.skips.len(), "transaction"));
+        let gaps = counted(status.accepted_gaps.len(), "gap");
+        let skips = counted(status.skips.len(), "transaction");
         let text =
             format!("Operators have told it to skip {gaps} and {skips}, so its destination may differ.");
         findings.add(

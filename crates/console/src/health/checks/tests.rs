@@ -136,7 +136,8 @@ fn tidb_must_send_binlogs_unless_the_pumps_capture() {
 fn a_stuck_watermark_names_the_transaction() {
     let mut state = healthy();
     let pump = answer(&mut state.pumps[0]);
-    (pump.watermark, pump.oldest_unresolved) = (ago(900), Some(ago(900).ts()));
+    pump.watermark = ago(900);
+    pump.oldest_unresolved = Some(ago(900).ts());
     state.restorable = restorable(&[between(7 * DAY, 900)]);
     let text = expect(&state, Verdict::Partly, &[(Problem, "watermark")]);
     assert!(text.contains(&format!("start_ts {}", ago(900))) && text.contains("The last 15 min"), "{text}");
@@ -154,10 +155,11 @@ fn disks_archives_holds_and_versions_are_checked() {
         ..Disk::default()
     };
     let first = answer(&mut state.pumps[0]);
-    (first.disk, first.version) = (Some(disk), Some("v1".to_owned()));
+    first.disk = Some(disk);
+    first.version = Some("v1".to_owned());
     let second = answer(&mut state.pumps[1]);
-    (second.disk, second.version) =
-        (Some(Disk { available: 140, lasts: None, ..disk }), Some("v2".to_owned()));
+    second.disk = Some(Disk { available: 140, lasts: None, ..disk });
+    second.version = Some("v2".to_owned());
     second.archive_lag = Duration::from_secs(3 * HOUR);
     let expected =
         [(Problem, "disk"), (Warning, "disk"), (Warning, "archive"), (Note, "hold"), (Note, "versions")];

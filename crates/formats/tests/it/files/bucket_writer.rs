@@ -32,7 +32,8 @@ impl Setup {
 
     fn open_in(&self, spool: &Path) -> Result<BucketWriter, Error> {
         self.clock.advance(Duration::from_secs(1));
-        let (url, owner) = (self.store.url("files").parse().unwrap(), "the test".to_owned());
+        let url = self.store.url("files").parse().unwrap();
+        let owner = "the test".to_owned();
         let upload = UploadOptions { url, owner, object_bytes: OBJECT_BYTES as u64, object_age: AGE };
         BucketWriter::open(WriterOptions { clock: self.clock.clone(), ..options(spool, 1) }, upload)
     }
@@ -76,7 +77,8 @@ fn write(mut writer: BucketWriter, commits: impl IntoIterator<Item = u64>) {
 
 #[test]
 fn objects_begin_by_size_or_age_and_have_the_bytes_of_a_file() {
-    let (setup, local) = (Setup::new(), tempfile::tempdir().unwrap());
+    let setup = Setup::new();
+    let local = tempfile::tempdir().unwrap();
     let mut writer = setup.open();
     let events = [text(1, 0, OBJECT_BYTES), text(1, 1, OBJECT_BYTES), text(2, 2, 1), text(3, 3, 1)];
     events.iter().for_each(|event| writer.append(event).unwrap());
@@ -129,7 +131,8 @@ fn an_interrupted_upload_is_repeated_under_the_same_name() {
 
 #[test]
 fn old_files_are_not_uploaded_after_those_of_another_writer() {
-    let (setup, other_spool) = (Setup::new(), tempfile::tempdir().unwrap());
+    let setup = Setup::new();
+    let other_spool = tempfile::tempdir().unwrap();
     setup.fail_to_upload(&[1, 2]);
     let mut other = setup.open_in(other_spool.path()).unwrap();
     (1..=3).for_each(|ts| other.append(&text(ts, 0, 1)).unwrap());
@@ -153,11 +156,13 @@ fn files_that_were_copied_from_a_directory_are_continued() {
 
 #[test]
 fn a_download_that_fails_leaves_no_binlog_file() {
-    let (setup, key) = (Setup::new(), tempfile::NamedTempFile::new().unwrap());
+    let setup = Setup::new();
+    let key = tempfile::NamedTempFile::new().unwrap();
     fs::write(&key, "1f".repeat(32)).unwrap();
     let url = format!("{}&key-file={}", setup.store.url("files"), key.path().display());
     let open = |spool: &Path| {
-        let (url, owner) = (url.parse().unwrap(), "the test".to_owned());
+        let url = url.parse().unwrap();
+        let owner = "the test".to_owned();
         BucketWriter::open(options(spool, 1), UploadOptions { url, owner, object_bytes: 1, object_age: AGE })
     };
     write(open(setup.spool.path()).unwrap(), [1]);
@@ -187,7 +192,8 @@ fn an_outage_holds_the_writer_back_and_loses_nothing() {
 
 #[test]
 fn retention_deletes_old_objects_but_not_the_newest() {
-    let (setup, day) = (Setup::new(), Duration::from_secs(86_400));
+    let setup = Setup::new();
+    let day = Duration::from_secs(86_400);
     write(setup.open(), 1..=3);
     let mut writer = setup.open();
     writer.delete_old_files(day, u64::MAX);

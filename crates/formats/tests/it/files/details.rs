@@ -27,7 +27,8 @@ fn events_of_pumps(capture: &str) -> Vec<Event> {
     let complete = objects.iter().map(|object| object.schema_version).max().unwrap();
     let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(0)));
     interpreter.add_schema_objects(objects, SchemaVersion(complete)).unwrap();
-    let (mut prewrites, mut records) = (BTreeMap::new(), BTreeMap::new());
+    let mut prewrites = BTreeMap::new();
+    let mut records = BTreeMap::new();
     for write in fixtures::writes(capture).unwrap() {
         let binlog = Binlog::decode(write.payload).unwrap();
         let identity = (CommitTs::new(binlog.commit_ts as u64), StartTs::new(binlog.start_ts as u64));
@@ -56,7 +57,8 @@ fn write(dir: &Path, max_file_bytes: u64, events: &[Event]) {
 }
 
 fn read(dir: &Path, range: Range) -> Vec<Event> {
-    let (mut records, mut decoder) = (Archive::open(dir).unwrap().records(range), Decoder::as_written());
+    let mut records = Archive::open(dir).unwrap().records(range);
+    let mut decoder = Decoder::as_written();
     let parts = std::iter::from_fn(|| records.next_intact().unwrap());
     parts.flat_map(|part| decoder.events(part).unwrap()).collect()
 }
@@ -98,7 +100,8 @@ fn transaction(event: Event) -> Transaction {
 #[test]
 fn files_give_the_same_events_as_pumps_wherever_reading_starts() {
     for capture in ["types", "ddl"] {
-        let (dir, events) = (tempfile::tempdir().unwrap(), events_of_pumps(capture));
+        let dir = tempfile::tempdir().unwrap();
+        let events = events_of_pumps(capture);
         write(dir.path(), 60_000, &events);
         assert_same(&events, read(dir.path(), all()));
 
@@ -116,7 +119,9 @@ fn files_give_the_same_events_as_pumps_wherever_reading_starts() {
 fn early_index_drops_come_before_their_record_and_do_not_confuse_a_restart() {
     let is_alter = |event: &Event| matches!(event, Event::Ddl(ddl) if ddl.query.contains("DROP INDEX"));
     let Some(Event::Ddl(ddl)) = events_of_pumps("ddl").into_iter().find(is_alter) else { panic!("no DDL") };
-    let (commit_ts, start_ts, zone) = (CommitTs::new(10), StartTs::new(4), Zone::of_location("", -3600));
+    let commit_ts = CommitTs::new(10);
+    let start_ts = StartTs::new(4);
+    let zone = Zone::of_location("", -3600);
     let early = Event::Ddl(Ddl { commit_ts, start_ts, zone, early_index_drop: true, ..ddl });
     let rows = [5, 6].map(|ts| {
         Event::Transaction(Transaction { start_ts: StartTs::new(ts), ..transaction(text(10, 1, 1)) })

@@ -17,7 +17,8 @@ const FIRST: u64 = 1 << 58;
 /// The commit_ts of the intact records, and for each error the commit_ts up to which it calls the records complete.
 fn read_around_damage(dir: &Path) -> (Vec<u64>, Vec<u64>) {
     let mut records = Archive::open(dir).unwrap().records(all());
-    let (mut commits, mut errors) = (Vec::new(), Vec::new());
+    let mut commits = Vec::new();
+    let mut errors = Vec::new();
     loop {
         match records.next() {
             Ok(Some(part)) => commits.push(part.commit_ts().raw()),
@@ -33,7 +34,8 @@ fn read_around_damage(dir: &Path) -> (Vec<u64>, Vec<u64>) {
 
 #[test]
 fn a_flipped_bit_costs_one_record_and_is_reported_also_after_a_restart() {
-    let (dir, mut random) = (tempfile::tempdir_in("/dev/shm").unwrap(), StdRng::seed_from_u64(seed()));
+    let dir = tempfile::tempdir_in("/dev/shm").unwrap();
+    let mut random = StdRng::seed_from_u64(seed());
     let commits: Vec<u64> = (FIRST..FIRST + 6).collect();
     let records: Vec<Vec<u8>> = commits.iter().map(|commit_ts| ddl(*commit_ts as i64)).collect();
     let record_bits = 8 * records[0].len() as u64;
@@ -42,7 +44,8 @@ fn a_flipped_bit_costs_one_record_and_is_reported_also_after_a_restart() {
     for bit in (5 * record_bits..6 * record_bits).chain(anywhere) {
         file(dir.path(), 0, &records[..3]);
         file(dir.path(), 1, &records[3..]);
-        let (files, hit) = (paths(dir.path()), (bit / record_bits) as usize);
+        let files = paths(dir.path());
+        let hit = (bit / record_bits) as usize;
         flip_bit(&files[hit / 3], bit % bits(&files[0]));
         let mut rest = commits.clone();
         rest.remove(hit);

@@ -65,7 +65,8 @@ fn count(name: &str) -> (usize, usize) {
     fixtures::unpack_drainer_files(name, dir.path()).unwrap();
     let mut records = Archive::open(dir.path()).unwrap().records(all());
     let mut decoder = Decoder::typed(TimeZone::UTC);
-    let (mut ddls, mut rows) = (0, 0);
+    let mut ddls = 0;
+    let mut rows = 0;
     while let Some(part) = records.next().unwrap() {
         match decoder.events(part).unwrap().remove(0) {
             Event::Ddl(_) => ddls += 1,

@@ -10,7 +10,8 @@ const CREATE: &str =
 
 /// Describes the table that the last statement leaves. The statements run in the database `d`, after [`CREATE`].
 fn after(statements: &[&str]) -> Result<String, String> {
-    let (mut schema, mut result) = (TextSchema::default(), Ok(Vec::new()));
+    let mut schema = TextSchema::default();
+    let mut result = Ok(Vec::new());
     for statement in [CREATE].iter().chain(statements) {
         let mut ddl = text_ddl(&format!("use `d`; {statement};;"));
         result = schema.complete_ddl(&mut ddl).map(|()| ddl.changes);

@@ -40,7 +40,8 @@ pub(crate) fn text(commit_ts: u64, id: i64, bytes: usize) -> Event {
 /// The row changes of each record. The reader's time zone is a wrong one.
 fn records(dir: &Path) -> Vec<Vec<RowChange>> {
     let mut records = Archive::open(dir).unwrap().records(all());
-    let (mut decoder, mut found) = (Decoder::typed(TimeZone::fixed(jiff::tz::offset(8))), Vec::new());
+    let mut decoder = Decoder::typed(TimeZone::fixed(jiff::tz::offset(8)));
+    let mut found = Vec::new();
     while let Some(part) = records.next().unwrap() {
         let Event::Transaction(transaction) = decoder.events(part).unwrap().remove(0) else {
             continue;
@@ -118,7 +119,8 @@ proptest! {
 #[test]
 fn zeros_in_a_header_or_a_commit_ts_do_not_make_the_record_look_intact_or_old() {
     for first_zero in 0..25 {
-        let (dir, checkpoint) = (tempfile::tempdir().unwrap(), 1 << 58);
+        let dir = tempfile::tempdir().unwrap();
+        let checkpoint = 1 << 58;
         let mut damaged = ddl(checkpoint + 1);
         damaged[first_zero..].fill(0);
         file(dir.path(), 0, &[ddl(checkpoint), damaged, ddl(checkpoint + 2)]);
@@ -187,7 +189,8 @@ fn a_reader_learns_the_key_and_the_exact_moment_of_a_timestamp() {
 
 #[test]
 fn old_files_are_deleted_but_never_the_current_one() {
-    let (dir, day) = (tempfile::tempdir().unwrap(), Duration::from_secs(24 * 3600));
+    let dir = tempfile::tempdir().unwrap();
+    let day = Duration::from_secs(24 * 3600);
     let clock = ManualClock::new(SystemClock::handle().unix_millis());
     let mut writer =
         Writer::open(WriterOptions { clock: clock.clone(), ..options(dir.path(), 1) }, None).unwrap();

@@ -8,7 +8,8 @@ use crate::messages::{replay, shanghai, types_messages};
 
 /// Reads the bytes as a record of the relay log, and as a message of Kafka.
 fn message(data: &[u8]) {
-    let (mut decoder, mut rest) = (Decoder::new(shanghai()), data);
+    let mut decoder = Decoder::new(shanghai());
+    let mut rest = data;
     while let Ok(Some(message)) = read_message(&mut rest) {
         let _ = decoder.event(message);
     }
@@ -19,7 +20,8 @@ fn message(data: &[u8]) {
 
 #[test]
 fn no_message_makes_a_decoder_panic() {
-    let (mut encoder, events) = (Encoder::new(shanghai()), replay::events("types"));
+    let mut encoder = Encoder::new(shanghai());
+    let events = replay::events("types");
     let ours =
         events.iter().filter_map(|event| encoder.message(event)).map(|message| message.encode_to_vec());
     let theirs = types_messages().into_iter().map(Vec::from);

@@ -39,7 +39,8 @@ fn shanghai() -> TimeZone {
 
 /// What the original reads of a message.
 fn without_details(mut message: Binlog) -> Binlog {
-    (message.transaction_details, message.ddl_details) = (None, None);
+    message.transaction_details = None;
+    message.ddl_details = None;
     for table in message.dml_data.iter_mut().flat_map(|data| &mut data.tables) {
         table.definition = None;
         let rows = table
@@ -47,7 +48,9 @@ fn without_details(mut message: Binlog) -> Binlog {
             .iter_mut()
             .flat_map(|change| change.change_row.iter_mut().chain([&mut change.row]));
         for value in rows.flat_map(|row| &mut row.columns) {
-            (value.is_absent, value.utc_time, value.binary_json) = (false, None, None);
+            value.is_absent = false;
+            value.utc_time = None;
+            value.binary_json = None;
         }
     }
     message
@@ -56,8 +59,8 @@ fn without_details(mut message: Binlog) -> Binlog {
 #[test]
 fn a_message_gives_back_its_event_in_any_time_zone() {
     for name in ["seed", "types", "ddl", "txn"] {
-        let (mut encoder, mut decoder) =
-            (Encoder::new(shanghai()), Decoder::new(TimeZone::fixed(tz::offset(-3))));
+        let mut encoder = Encoder::new(shanghai());
+        let mut decoder = Decoder::new(TimeZone::fixed(tz::offset(-3)));
         for event in replay::events(name) {
             let Some(message) = encoder.message(&event) else { continue };
             let message = read_message(&mut &message.encode_to_vec()[..]).unwrap().unwrap();
@@ -70,7 +73,8 @@ fn a_message_gives_back_its_event_in_any_time_zone() {
 fn transactions_of_the_original_are_written_back_with_the_same_bytes() {
     let logs = [relay_log("relay/seed"), relay_log("relay/killed")].concat();
     for (payloads, zone) in [(logs, TimeZone::UTC), (types_messages(), shanghai())] {
-        let (mut encoder, mut decoder) = (Encoder::new(zone.clone()), Decoder::new(zone));
+        let mut encoder = Encoder::new(zone.clone());
+        let mut decoder = Decoder::new(zone);
         for payload in payloads {
             let theirs = read_message(&mut &payload[..]).unwrap().unwrap();
             assert_eq!(theirs.encode_to_vec(), payload);

@@ -47,7 +47,8 @@ fn differences(capture: &str, file: &str, zone: TimeZone) -> Vec<usize> {
     let events = replay::events_with(capture, |interpreter| interpreter.set_virtual_values(true));
     let ours = pack(&events, zone, usize::MAX);
     let ours: Vec<_> = ours.iter().map(|it| without_commit_ts(it.bytes.as_ref().unwrap())).collect();
-    let (mut rest, mut offsets) = (&ours[..], Vec::new());
+    let mut rest = &ours[..];
+    let mut offsets = Vec::new();
     for (offset, theirs) in kafka_messages(file).unwrap().iter().enumerate() {
         let theirs = without_commit_ts(theirs);
         // The captures have some more statements.
@@ -76,7 +77,8 @@ fn the_same_workload_gives_the_same_bytes() {
         sorted(&[&random_ids, &current_time, &order_of_partitions])
     );
 
-    let (random_ids, current_time) = ([136], [10, 18, 119, 122]);
+    let random_ids = [136];
+    let current_time = [10, 18, 119, 122];
     // The other TiDB added no indexes, had no FLASHBACK DATABASE, and wrote NEXTVAL without brackets.
     let other_tidb = [25, 37, 40, 42, 68, 69, 76];
     let mistakes_with_rename = [41, 47, 48];
@@ -107,7 +109,8 @@ fn a_rename_into_another_database_names_the_one_in_which_it_works() {
 
 #[test]
 fn a_transaction_in_chunks_has_the_bytes_of_the_original() {
-    let (mut decoder, mut largest) = (Decoder::new(TimeZone::UTC), 0);
+    let mut decoder = Decoder::new(TimeZone::UTC);
+    let mut largest = 0;
     for theirs in ["txn/messages", "restart/messages"].into_iter().flat_map(|it| kafka_messages(it).unwrap())
     {
         let event = decoder.event(Binlog::decode(theirs.clone()).unwrap()).unwrap().into_event();

@@ -119,7 +119,8 @@ impl EventStream {
         else {
             return Ok(NextAction::Yield);
         };
-        let (start_ts, commit_ts) = (record.start_ts, record.commit_ts);
+        let start_ts = record.start_ts;
+        let commit_ts = record.commit_ts;
         let interpret_error = |source| Error::InvalidRecord { commit_ts, source: Box::new(source) };
         let begin_large = |interpreter: &mut Interpreter| {
             let payload = Arc::<Spool>::clone(spool_file);

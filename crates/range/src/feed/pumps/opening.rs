@@ -53,7 +53,8 @@ impl Pumps {
                 pump.message = format!("{} is {}; {}", node.node_id, node.state, pump.message);
             }
         }
-        let (mut cluster_id, mut schema_source) = (stores.cluster(), None);
+        let mut cluster_id = stores.cluster();
+        let mut schema_source = None;
         let mut running: Vec<PumpInfo> = Vec::with_capacity(answers.len());
         for (host, answer) in answers {
             let (info, pump_cluster) = match answer {

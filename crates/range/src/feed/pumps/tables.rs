@@ -26,7 +26,8 @@ impl Pumps {
         let mut fetcher = fetcher
             .with_options(self.connect.clone(), SchemaStart::default(), self.schema_source.clone())
             .with_only_tables(required.to_wire());
-        let (started, mut is_last) = (Instant::now(), false);
+        let started = Instant::now();
+        let mut is_last = false;
         loop {
             let history = fetcher.versions(SchemaVersion(-1), SchemaVersion(0), names::SCHEMA_TIMEOUT).await;
             let (objects, known) =

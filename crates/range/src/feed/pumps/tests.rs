@@ -77,7 +77,8 @@ fn offline_pumps_are_noted_even_if_no_pump_runs() {
 #[test]
 fn binlogs_before_the_first_pump_are_missing() {
     let mut pumps = source(0, &[]);
-    (pumps.running[0].begins_after, pumps.running[1].begins_after) = (CommitTs::new(70), CommitTs::new(60));
+    pumps.running[0].begins_after = CommitTs::new(70);
+    pumps.running[1].begins_after = CommitTs::new(60);
     let error = pumps.checked(range(59, 100), false).unwrap_err();
     assert!(
         matches!(error, Error::StartsBeforePumps { begins_after, .. } if begins_after == CommitTs::new(60)),

@@ -51,7 +51,8 @@ impl Pumps {
             // The watermark of an original pump is the time of PD when it was asked. The range ended in the
             // future then.
             if pump.is_original || is_in_future {
-                let (holder, watermark) = (format!("pump {}", member.id), pump.watermark);
+                let holder = format!("pump {}", member.id);
+                let watermark = pump.watermark;
                 return Err(Error::EndsAboveWatermark { holder, watermark, through });
             }
             let mut is_announced = false;
@@ -63,7 +64,8 @@ impl Pumps {
                 }
                 if !is_announced && started.elapsed() >= ANNOUNCED_WAIT {
                     is_announced = true;
-                    let (complete, end) = (local_time(watermark.ts()), local_time(through.ts()));
+                    let complete = local_time(watermark.ts());
+                    let end = local_time(through.ts());
                     tracing::info!(
                         "the range ends at {end}, but pump {} is complete only up to {complete}: waiting for up to {} s",
                         member.id,

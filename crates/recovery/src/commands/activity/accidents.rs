@@ -63,7 +63,8 @@ pub(crate) fn write(f: &mut fmt::Formatter<'_>, accidents: &[Accident], common: 
         count => writeln!(f, "possible accidents (-format json has {count} earlier ones):")?,
     }
     for accident @ Accident { record, kind, table, rows, undone, .. } in shown {
-        let (commit_ts, what) = (record.commit_ts, kind.name().replace('_', " ").to_uppercase());
+        let commit_ts = record.commit_ts;
+        let what = kind.name().replace('_', " ").to_uppercase();
         let rows = if kind.can_be_undone() { format!(" of {rows} rows") } else { String::new() };
         let state = match undone {
             Undone::No => "",

@@ -59,7 +59,8 @@ impl Activity {
 
     /// Accumulates a transaction, or one chunk of it. Ranks the transaction after its last chunk.
     fn add_transaction(&mut self, txn: &Transaction, tables: Vec<String>) {
-        let (commit_ts, start_ts) = (txn.commit_ts, txn.start_ts);
+        let commit_ts = txn.commit_ts;
+        let start_ts = txn.start_ts;
         if self
             .unfinished
             .as_ref()

@@ -21,7 +21,8 @@ pub fn start_of_interval(millis: u64, length: Duration) -> u64 {
 /// Returns the interval length for counting in the pumps: the GCD of `length` and 15 minutes. UTC offsets are multiples
 /// of 15 minutes, so a counted interval never straddles two histogram intervals.
 pub(crate) fn counted_interval(length: Duration) -> Duration {
-    let (mut divisor, mut remainder) = (length.as_secs(), QUARTER_SECONDS);
+    let mut divisor = length.as_secs();
+    let mut remainder = QUARTER_SECONDS;
     while remainder > 0 {
         (divisor, remainder) = (remainder, divisor % remainder);
     }
@@ -112,7 +113,8 @@ mod tests {
 
     #[test]
     fn intervals_begin_at_local_times() {
-        let (hour, day) = (Duration::from_secs(3600), Duration::from_secs(DAY_SECONDS));
+        let hour = Duration::from_secs(3600);
+        let day = Duration::from_secs(DAY_SECONDS);
         for (zone, moment, length, start, end) in [
             ("UTC", "2026-11-22 12:57:55", day, "2026-11-22 00:00", "2026-11-23 00:00"),
             ("Europe/Berlin", "2026-11-22 00:30", day, "2026-11-22 00:00", "2026-11-23 00:00"),

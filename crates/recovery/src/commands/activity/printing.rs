@@ -69,7 +69,8 @@ impl fmt::Display for Activity {
         writeln!(f, "largest transactions:")?;
         for transaction in &self.largest_transactions {
             let TransactionSummary { commit_ts, start_ts, rows, tables, .. } = transaction;
-            let (time, tables) = (local_time(commit_ts.ts()), tables.join(", "));
+            let time = local_time(commit_ts.ts());
+            let tables = tables.join(", ");
             writeln!(f, "  {rows:>8} rows  {time}  commit_ts {commit_ts}  start_ts {start_ts}  {tables}")?;
         }
         // The list is empty for binlog files, which contain no start_ts.
@@ -78,7 +79,8 @@ impl fmt::Display for Activity {
         }
         for transaction in &self.longest_transactions {
             let TransactionSummary { commit_ts, start_ts, rows, tables, .. } = transaction;
-            let (time, tables) = (local_time(commit_ts.ts()), tables.join(", "));
+            let time = local_time(commit_ts.ts());
+            let tables = tables.join(", ");
             let seconds = transaction.millis() as f64 / 1000.0;
             writeln!(
                 f,
@@ -102,7 +104,8 @@ impl Activity {
         let with_backup = " (if you have a full backup, restore with -full-backup DIR -into mysql://…)";
         write!(f, "To bring rows back, run one of these{}:", if can_restore { with_backup } else { "" })?;
         if let Some(TransactionSummary { commit_ts, rows, tables, .. }) = &self.largest_delete {
-            let (time, tables) = (local_time(commit_ts.ts()), tables.join(", "));
+            let time = local_time(commit_ts.ts());
+            let tables = tables.join(", ");
             let is_undone = |accident: &Accident| {
                 accident.record.commit_ts == *commit_ts && accident.undone == Undone::Yes
             };
@@ -146,7 +149,8 @@ impl Activity {
         writeln!(out, "from,table,inserted,updated,deleted").map_err(output_error)?;
         for (name, intervals) in &self.tables {
             for (interval_start, RowCounts { inserted, updated, deleted }) in intervals {
-                let (time, table) = (utc(Ts::compose(*interval_start, 0)), csv_field(name));
+                let time = utc(Ts::compose(*interval_start, 0));
+                let table = csv_field(name);
                 writeln!(out, "{time},{table},{inserted},{updated},{deleted}").map_err(output_error)?;
             }
         }

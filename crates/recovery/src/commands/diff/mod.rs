@@ -68,7 +68,8 @@ pub async fn diff(settings: &DiffSettings, context: &Context) -> Result<DiffRepo
     if range.range.is_empty() {
         return Ok(report);
     }
-    let (format, temp_dir) = (settings.format, &settings.range.spool_dir);
+    let format = settings.format;
+    let temp_dir = &settings.range.spool_dir;
     let mut writer =
         change_output::open(format, &settings.output_path, Rows::NetChanges, range.range, temp_dir, context)?;
     let mut tables = FollowedTables::default();
@@ -91,7 +92,8 @@ pub async fn diff(settings: &DiffSettings, context: &Context) -> Result<DiffRepo
     })
     .await?;
     report.summary.gaps.extend_from_slice(reader.gaps());
-    (report.losses, report.ddls) = (ddl_report.losses, ddl_report.ddls);
+    report.losses = ddl_report.losses;
+    report.ddls = ddl_report.ddls;
     let mut net_changes = net_changes.finish()?;
     let passes = if matches!(format, ChangeFormat::Text(Format::Sql(_))) { SQL_PASSES } else { 1 };
     for pass in 0..passes {
@@ -134,7 +136,8 @@ fn sql_pass(kind: &ChangeKind) -> usize {
 }
 
 fn transaction(commit_ts: CommitTs, chunk: Chunk, changes: Vec<RowChange>) -> Event {
-    let (start_ts, schema_version) = (StartTs::new(0), SchemaVersion(0));
+    let start_ts = StartTs::new(0);
+    let schema_version = SchemaVersion(0);
     Event::Transaction(Transaction { start_ts, commit_ts, schema_version, chunk, changes })
 }
 
@@ -185,7 +188,8 @@ fn compare_images(
 impl Difference {
     /// Describes the row and how it differs, on two lines.
     fn text(&self, net: &NetChange, masks: &Masks) -> String {
-        let (last, changes) = (net.last_commit_ts, net.selected_count);
+        let last = net.last_commit_ts;
+        let changes = net.selected_count;
         let times =
             if changes == 1 { "changed once".to_owned() } else { format!("changed {changes} times, last") };
         let copies = if self.copies > 1 { format!("  {} copies", self.copies) } else { String::new() };

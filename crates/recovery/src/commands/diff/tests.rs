@@ -19,14 +19,15 @@ fn row(id: i64, v: i64) -> Row {
 
 /// The differences after these changes, as text, and the report.
 fn compare(keyed: bool, changes: Vec<ChangeKind>) -> (Vec<String>, DiffReport) {
-    let (mut tables, mut builder) =
-        (FollowedTables::default(), NetChangeBuilder::new(MemoryLimits::default()));
+    let mut tables = FollowedTables::default();
+    let mut builder = NetChangeBuilder::new(MemoryLimits::default());
     for (commit_ts, kind) in (1u64..).zip(changes) {
         let change = RowChange { table: table(keyed), kind };
         tables.add_change(&change, true);
         builder.add_change(CommitTs::new(commit_ts), &change, true).unwrap();
     }
-    let (mut lines, mut report) = (Vec::new(), DiffReport::default());
+    let mut lines = Vec::new();
+    let mut report = DiffReport::default();
     builder
         .finish()
         .unwrap()
@@ -107,10 +108,11 @@ fn a_value_in_an_added_column_is_a_difference() {
         schema: "d".into(),
         table: Arc::new(builder.primary_key(&["id"]).build()),
     };
-    let (old, new) = (table(columns(1)), table(columns(2).column("c", ColumnType::int().not_null())));
+    let old = table(columns(1));
+    let new = table(columns(2).column("c", ColumnType::int().not_null()));
     let with_c = |v, c| [row(1, v), vec![Some(Value::Int(c))]].concat();
-    let (mut tables, mut builder) =
-        (FollowedTables::default(), NetChangeBuilder::new(MemoryLimits::default()));
+    let mut tables = FollowedTables::default();
+    let mut builder = NetChangeBuilder::new(MemoryLimits::default());
     for (ts, table, before, after) in [(1, old, row(1, 1), row(1, 2)), (2, new, with_c(2, 0), with_c(1, 9))] {
         let change = RowChange { table, kind: ChangeKind::Update { before, after } };
         tables.add_change(&change, true);

@@ -90,7 +90,8 @@ impl BaseTables {
         source_compares_bytes: bool,
     ) -> Result<(), Error> {
         let databases = self.databases.into_iter().map(|name| {
-            let (charset, collate) = ("utf8mb4".to_owned(), "utf8mb4_bin".to_owned());
+            let charset = "utf8mb4".to_owned();
+            let collate = "utf8mb4_bin".to_owned();
             let version = SchemaVersion(0);
             SchemaChange::CreateDatabase(Arc::new(Database { id: 0, name, charset, collate, version }))
         });

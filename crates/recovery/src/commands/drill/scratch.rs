@@ -85,14 +85,16 @@ mod tests {
     use super::*;
 
     fn destination(port: u16) -> Destination {
-        let (host, user) = ("127.0.0.1".to_owned(), "root".to_owned());
+        let host = "127.0.0.1".to_owned();
+        let user = "root".to_owned();
         Destination::MySql(MySqlDestination { host, port, user, ..MySqlDestination::default() })
     }
 
     #[tokio::test]
     async fn a_restore_after_a_killed_drill_keeps_its_databases() {
         let server = Mariadb::start().unwrap();
-        let (destination, names) = (destination(server.port()), ["shop_restored".to_owned()]);
+        let destination = destination(server.port());
+        let names = ["shop_restored".to_owned()];
         let mut killed = Scratch::reserve(&destination, &names).await.unwrap();
         killed.session.execute("DO RELEASE_LOCK('tidb_binlog_reparo_drill')").await.unwrap();
         let mut restore = RestoreTable::open(&destination).await.unwrap();

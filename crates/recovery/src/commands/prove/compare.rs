@@ -130,7 +130,8 @@ fn send_rows(
         ..
     } = expected;
     let mut chunks = Chunks { sender, open: HashMap::new(), bytes: 0 };
-    let (mut incomplete_tables, mut expected_totals) = (HashSet::new(), HashMap::<TableId, i64>::new());
+    let mut incomplete_tables = HashSet::new();
+    let mut expected_totals = HashMap::<TableId, i64>::new();
 
     let mut net_changes = net_changes.finish()?;
     let altered_keyless_tables = net_changes.versions.altered_keyless_tables();
@@ -159,7 +160,8 @@ fn send_rows(
         };
         let has_key = version.key.is_some();
         if !has_key && !created_tables.contains(&id) {
-            let (schema, name) = (&table.schema, &table.table.name);
+            let schema = &table.schema;
+            let name = &table.table.name;
             return leave_out(format!(
                 "{schema}.{name} has no key, and the range did not create it, so its earlier rows are not known"
             ));
@@ -183,7 +185,8 @@ fn send_rows(
     altered_keyless_rows.finish()?.for_each::<Error>(|versions, net| {
         let Some(image) = net.after.as_ref() else { return Ok(()) };
         let Some(version) = versions.get(image.version) else { return Ok(()) };
-        let (table, row) = (version.table.clone(), image.row.clone());
+        let table = version.table.clone();
+        let row = image.row.clone();
         let copies = u64::try_from(net.added_copies).unwrap_or(0);
         chunks.add(ExpectedRow { table, row, has_key: false, copies })
     })?;

@@ -184,7 +184,8 @@ impl Lineage {
             }
             StatementEffect::ChangePartitions(name) => {
                 if let Some(tracked) = self.table_mut(&full_name(&name)) {
-                    (tracked.created_in_range, tracked.rows_known_after) = (false, commit_ts);
+                    tracked.created_in_range = false;
+                    tracked.rows_known_after = commit_ts;
                 }
             }
             StatementEffect::ChangeColumns(name, columns) => {
@@ -199,7 +200,8 @@ impl Lineage {
             }
             StatementEffect::FlashbackCluster => {
                 for tracked in &mut self.tables {
-                    (tracked.created_in_range, tracked.rows_known_after) = (false, commit_ts);
+                    tracked.created_in_range = false;
+                    tracked.rows_known_after = commit_ts;
                 }
             }
         }

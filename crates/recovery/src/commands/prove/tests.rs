@@ -33,14 +33,17 @@ fn ddl(at: u64, query: &str, zone: Option<Zone>, changes: Vec<SchemaChange>) -> 
 }
 
 fn alter(at: u64, query: &str, offset: i32, before: &TableRef, after: &TableRef) -> Event {
-    let (before, after) = (before.clone(), after.clone());
+    let before = before.clone();
+    let after = after.clone();
     ddl(at, query, Zone::of_location("", offset), vec![SchemaChange::AlterTable { before, after }])
 }
 
 fn txn(at: u64, changes: Vec<(&TableRef, ChangeKind)>) -> Event {
     let changes = changes.into_iter().map(|(table, kind)| RowChange { table: table.clone(), kind }).collect();
-    let (start_ts, commit_ts) = (StartTs::new(at - 1), CommitTs::new(at));
-    let (schema_version, chunk) = (SchemaVersion(1), Chunk::WHOLE);
+    let start_ts = StartTs::new(at - 1);
+    let commit_ts = CommitTs::new(at);
+    let schema_version = SchemaVersion(1);
+    let chunk = Chunk::WHOLE;
     Event::Transaction(Transaction { start_ts, commit_ts, schema_version, chunk, changes })
 }
 
@@ -88,7 +91,8 @@ fn created(tables: &[&TableRef]) -> Event {
 
 /// Rows of both tables, TIMESTAMPs that a session in +08:00 makes DATETIMEs, more rows, and a column that a session in -05:00 adds.
 fn history() -> Vec<Event> {
-    let (stamp, clock) = (ColumnType::timestamp(0), ColumnType::datetime(0));
+    let stamp = ColumnType::timestamp(0);
+    let clock = ColumnType::datetime(0);
     let versions = |id, name| {
         [
             table(id, name, Some(stamp.clone()), false),
@@ -96,7 +100,8 @@ fn history() -> Vec<Event> {
             table(id, name, Some(clock.clone()), true),
         ]
     };
-    let ([keyed, keyed2, keyed3], [bare, bare2, bare3]) = (versions(1, "keyed"), versions(2, "bare"));
+    let [keyed, keyed2, keyed3] = versions(1, "keyed");
+    let [bare, bare2, bare3] = versions(2, "bare");
     let before = |id| row(id, &[hour(TimeKind::Timestamp, 1)]);
     let after = |id, at| row(id, &[hour(TimeKind::DateTime, at)]);
     let insert = |row: Row| ChangeKind::Insert(row);
@@ -184,7 +189,8 @@ async fn converted_timestamps_use_the_time_zone_of_the_ddl_session() {
 
 #[tokio::test]
 async fn a_table_that_cannot_be_followed_is_named() {
-    let (stamp, clock) = (ColumnType::timestamp(0), ColumnType::datetime(0));
+    let stamp = ColumnType::timestamp(0);
+    let clock = ColumnType::datetime(0);
     let [first, second] = [stamp.clone(), clock].map(|ty| table(1, "keyed", Some(ty), false));
     let third = table(1, "keyed", Some(stamp), false);
     let keyless = table(2, "bare", None, false);

@@ -43,7 +43,8 @@ pub(super) async fn drop_from_copies(
             continue;
         };
         let columns = |at: usize| parts.iter().map(|part| backtick(&part[at])).collect::<Vec<_>>().join(", ");
-        let (table, name) = (backtick(table), backtick(name));
+        let table = backtick(table);
+        let name = backtick(name);
         let note = format!(
             "the copy has no foreign key {name}. After you have renamed the table back: ALTER TABLE {}.{table} ADD CONSTRAINT {name} \
              FOREIGN KEY ({}) REFERENCES {}.{} ({}) ON DELETE {on_delete} ON UPDATE {on_update};",

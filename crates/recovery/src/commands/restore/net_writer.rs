@@ -177,7 +177,9 @@ impl NetWriter {
     }
 
     async fn submit(&mut self, queue: &mut SinkQueue, batch: EventBatch) -> Result<(), Error> {
-        (self.pending_rows, self.pending_bytes, self.has_partial_rows) = (0, 0, false);
+        self.pending_rows = 0;
+        self.pending_bytes = 0;
+        self.has_partial_rows = false;
         sink_queue::submit(queue, std::mem::take(&mut self.pending), batch, self.submitted_through).await
     }
 }

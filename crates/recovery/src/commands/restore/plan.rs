@@ -94,7 +94,8 @@ pub async fn plan(settings: &RestoreSettings, context: &Context) -> Result<Plan,
             }
             live_check => live_check?,
         };
-    let (mut resumed_after, mut earlier_gaps) = (None, Vec::new());
+    let mut resumed_after = None;
+    let mut earlier_gaps = Vec::new();
     if let Some(preview) = &preview {
         match preview.resume_point(settings, &checked_range).await {
             Ok((after, gaps)) => (resumed_after, earlier_gaps) = (after, gaps),
@@ -260,7 +261,8 @@ impl Plan {
         }
         let all_rows = self.summary.counts.rows.total().max(1) as f64;
         for (name, TableChanges { rows, value_bytes }) in tables.iter().take(MAX_TABLE_LINES) {
-            let (total, size) = (rows.total(), ByteSize(*value_bytes));
+            let total = rows.total();
+            let size = ByteSize(*value_bytes);
             let percent = total as f64 * 100.0 / all_rows;
             writeln!(f, "  {name}: {total} rows, {percent:.0} % ({rows}), {size}")?;
         }

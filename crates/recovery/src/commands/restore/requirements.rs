@@ -69,7 +69,8 @@ impl DestinationRequirements {
                 !existing.contains(&name) && !loaded_tables.contains(&name)
             });
             let error = |((schema, table), commit_ts): (&(String, String), &CommitTs)| {
-                let (table, commit_ts) = (format!("{schema}.{table}"), *commit_ts);
+                let table = format!("{schema}.{table}");
+                let commit_ts = *commit_ts;
                 Error::MissingTable { table, commit_ts }
             };
             missing.map(error).collect::<Vec<_>>()

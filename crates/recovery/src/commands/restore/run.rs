@@ -337,7 +337,10 @@ mod tests {
     fn truncate_at_next_ddl(events: Vec<Event>) -> (Option<u64>, usize) {
         let range = Range { after: CommitTs::new(0), through: CommitTs::new(100) };
         let mut counts = Counts::default();
-        let (until_next_ddl, first_event_restored, first_commit_ts, next_ddl) = (true, false, None, None);
+        let until_next_ddl = true;
+        let first_event_restored = false;
+        let first_commit_ts = None;
+        let next_ddl = None;
         let mut restorer = Restorer {
             until_next_ddl,
             range,

@@ -81,7 +81,8 @@ impl RestoreState {
             first_event: None,
             gaps: Vec::new(),
         };
-        let (schema_version, restart) = (SchemaVersion(0), settings.restart);
+        let schema_version = SchemaVersion(0);
+        let restart = settings.restart;
         let start_anew =
             |row| ResumePoint { row, is_resumed: false, after, schema_version, sink: None, restart };
         let Some(last) = &self.last_restore else { return Ok(start_anew(row)) };

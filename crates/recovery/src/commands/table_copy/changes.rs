@@ -71,7 +71,8 @@ impl LaterChanges {
             ..settings.range.clone()
         };
         let checked_range = CheckedRange::open(&range_settings).await?;
-        let (range, cluster) = (checked_range.range, checked_range.feed.cluster());
+        let range = checked_range.range;
+        let cluster = checked_range.feed.cluster();
         let newest = checked_range.feed.newest_commit_ts().ts();
         if moment.ts().physical() > newest.physical() + MAX_AHEAD_MILLIS {
             return Err(Error::Config(format!("-before is in the future: {}", local_time(moment.ts()))));
@@ -84,7 +85,8 @@ impl LaterChanges {
         let filter = settings.range.tables.clone();
         let scope = UndoScope { range, filter: filter.clone(), ..UndoScope::default() };
         let mut undo = UndoBuilder::with_net_changes(scope, settings.memory.clone());
-        let (mut created_tables, mut replacement) = (HashSet::new(), None);
+        let mut created_tables = HashSet::new();
+        let mut replacement = None;
         if !range.is_empty() {
             let mut reader = checked_range.open_reader().await?;
             let each = |event: &Event| {
@@ -148,12 +150,14 @@ impl LaterChanges {
                 if is_inserted_again { Ok(()) } else { each(change) }
             })?;
             plan.for_each_unchanged_row(|table, row| {
-                let (table, wanted) = (table.clone(), Some(row.clone()));
+                let table = table.clone();
+                let wanted = Some(row.clone());
                 each(GuardedChange { table, expected: Some(row), wanted, copies: 1, guard: Guard::Row })
             })?;
             Ok(plan)
         });
-        let (mut different_rows, mut compared_rows) = (Vec::new(), 0);
+        let mut different_rows = Vec::new();
+        let mut compared_rows = 0;
         let mut logged_at = Instant::now();
         while different_rows.len() < MAX_SHOWN_ROWS
             && let Some(chunk) = chunks.next().await

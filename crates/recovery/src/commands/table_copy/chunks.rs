@@ -23,7 +23,8 @@ pub(super) fn in_chunks<T: Send + 'static>(
     read_all: impl FnOnce(&mut dyn FnMut(GuardedChange) -> Result<(), Error>) -> Result<T, Error> + Send + 'static,
 ) -> ChangeChunks<T> {
     Producer::start(position, move |send| {
-        let (mut chunk, mut chunk_bytes): (Vec<GuardedChange>, _) = (Vec::new(), 0);
+        let mut chunk: Vec<GuardedChange> = Vec::new();
+        let mut chunk_bytes = 0;
         let result = read_all(&mut |change| {
             let is_full = chunk.len() >= ROWS_PER_QUERY || chunk_bytes >= MAX_QUERY_BYTES;
             if chunk.first().is_some_and(|first| is_full || !fit_one_query(first, &change)) {

@@ -64,7 +64,8 @@ async fn copy(
         Some(moment) => read_before_drops(&mut reader, moment, &settings.range.tables).await?,
         None => None,
     };
-    let (moment, reads_moment) = (snapshot.or(moment), snapshot.is_some());
+    let moment = snapshot.or(moment);
+    let reads_moment = snapshot.is_some();
     if !reads_moment {
         reader.read_now().await?;
     }

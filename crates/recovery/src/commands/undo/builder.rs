@@ -103,10 +103,8 @@ impl UndoBuilder {
                 && tables.is_empty()
                 && self.selector.filter.needs_database(&database.name)
             {
-                let (table, cause) = (
-                    crate::advice::flashback::full_name(&database.name, "*"),
-                    "was dropped with its database",
-                );
+                let table = crate::advice::flashback::full_name(&database.name, "*");
+                let cause = "was dropped with its database";
                 self.report.losses.push(Loss { table, cause, commit_ts: ddl.commit_ts });
             }
         }

@@ -78,7 +78,8 @@ impl UndoInDatabase {
         if interrupted.as_ref().is_some_and(|undo| is_version_1(&undo.plan_digest)) {
             earlier_runs.clear();
         }
-        let (mut taken_back, mut present_ts) = (None, None);
+        let mut taken_back = None;
+        let mut present_ts = None;
         if let Some(id) = &settings.undo_id {
             // Read the progress before the TSO. If the other undo commits more parts afterwards, `save_start` detects
             // that.
@@ -147,7 +148,8 @@ impl UndoInDatabase {
             tracing::warn!("{warning}");
         }
         plan.rules.skip_conflicts = settings.skip_conflicts;
-        let (mut report, on_conflict) = (plan.report().clone(), OnConflict::of(plan.rules));
+        let mut report = plan.report().clone();
+        let on_conflict = OnConflict::of(plan.rules);
         let mut plan =
             PartPlan::new(plan, settings.batch_rows.is_some()).map_err(|error| self.explain(error))?;
         let resumed = self.interrupted.take();
@@ -162,7 +164,8 @@ impl UndoInDatabase {
         };
         undo.left_out = report.left_rows();
         report.add_skipped_before(undo.skipped);
-        let (rows, reinserted_tables) = (plan.rows, std::mem::take(&mut plan.reinserted_tables));
+        let rows = plan.rows;
+        let reinserted_tables = std::mem::take(&mut plan.reinserted_tables);
         let explain = |undo: &UndoProgress, error| undo.explain(error, &rows.rest_text(undo.done));
         let plan = Arc::new(Mutex::new(plan));
 
@@ -235,8 +238,9 @@ impl UndoInDatabase {
         settings: &UndoSettings,
         plan: &PartPlan,
     ) -> Result<UndoProgress, Error> {
-        let (plan_digest, total, by_column) =
-            (plan.digest.clone(), plan.rows.total(), plan.plan.rules.options.by_column);
+        let plan_digest = plan.digest.clone();
+        let total = plan.rows.total();
+        let by_column = plan.plan.rules.options.by_column;
         let ids = self.table.session.fetch_texts("SELECT UUID()").await;
         let ids = ids.map_err(|source| UndoError::Table { source: source.into() })?;
         let id = ids.into_iter().flatten().flatten().next().unwrap_or_default();
@@ -311,7 +315,8 @@ async fn read_present_ts(session: &mut Session) -> Result<CommitTs, Error> {
 /// tables, which would lose the values of such columns.
 async fn check_columns(session: &mut Session, tables: &[TableRef]) -> Result<(), Error> {
     for table in tables {
-        let (schema, name) = (&*table.schema, &table.table.name);
+        let schema = &*table.schema;
+        let name = &table.table.name;
         let found = session
             .describe(schema, name)
             .await

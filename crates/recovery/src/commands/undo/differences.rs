@@ -49,7 +49,8 @@ pub(super) async fn find_differences(
     session: &mut Session,
     group: &GuardedGroup,
 ) -> Result<Vec<(usize, u64)>, Error> {
-    let (changes, rows) = (group.changes(), group.rows(RowState::Expected));
+    let changes = group.changes();
+    let rows = group.rows(RowState::Expected);
     let table = &changes[0].table;
     if table.table.key_columns().is_some() {
         let indexes = rows_not_in(session, group, RowState::Expected, Reading::Plain).await?;

@@ -28,7 +28,8 @@ pub(super) async fn add_notes(session: &mut Session, report: &mut UndoReport) {
 
 fn note(foreign_key: &[Option<String>], tables: &BTreeMap<String, RowCounts>) -> Option<String> {
     let [Some(schema), Some(table), Some(parent_schema), Some(parent)] = foreign_key else { return None };
-    let (child, parent) = (format!("{schema}.{table}"), format!("{parent_schema}.{parent}"));
+    let child = format!("{schema}.{table}");
+    let parent = format!("{parent_schema}.{parent}");
     // Some servers return names in lower case.
     let counts =
         |name: &str| tables.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, rows)| rows);

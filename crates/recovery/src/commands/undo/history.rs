@@ -92,10 +92,12 @@ fn follow_columns(
     entry: &HistoryEntry,
     is_selected: bool,
 ) -> Option<Vec<ColumnHistory>> {
-    let (before, after) = (entry.before.as_ref()?, entry.after.as_ref()?);
+    let before = entry.before.as_ref()?;
+    let after = entry.after.as_ref()?;
     let table = tables.present_version(versions.table(before.version)?.id).ok()?;
     let [before, after] = [before, after].map(|image| tables.present_row(versions, image, false).ok());
-    let (before, after) = (before?, after?);
+    let before = before?;
+    let after = after?;
     for (offset, _) in changed_columns(&table.table, &before, &after) {
         match columns.binary_search_by_key(&offset, |column| column.offset) {
             Ok(index) if !is_selected => columns[index].later.add(entry.record),

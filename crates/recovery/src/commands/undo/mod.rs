@@ -152,7 +152,8 @@ async fn read_changes(
     };
     let builder = if past.has_first_digest { UndoBuilder::with_net_changes } else { UndoBuilder::new };
     let mut undo = builder(scope(), settings.memory.clone());
-    (undo.rules.options, undo.rules.skip_conflicts) = (context.undo, settings.skip_conflicts);
+    undo.rules.options = context.undo;
+    undo.rules.skip_conflicts = settings.skip_conflicts;
     undo.selector.unseen_runs.clone_from(&past.earlier_runs);
     undo.report.common_flags = CommonFlags::of_report(&settings.range);
     undo.report.gaps = gaps;

@@ -29,8 +29,8 @@ pub(super) async fn check_plan(
     report: &mut UndoReport,
 ) -> Result<(), Error> {
     let (total, mut checked, mut taken_values) = (plan.lock().rows.total(), done, HashSet::new());
-    let (mut parts, mut progress) =
-        (parts(plan, session.kind(), Purpose::Check { done }), Progress::start(done, total));
+    let mut parts = parts(plan, session.kind(), Purpose::Check { done });
+    let mut progress = Progress::start(done, total);
     while let Some(part) = parts.next().await {
         for group in &part.groups {
             let possible = check_group(session, group, on_conflict, report).await?;

@@ -85,8 +85,11 @@ impl PartPlan {
     /// # Errors
     /// [`UndoError::TooManyExchanges`] if the undo `has_parts`, and the rows of [`Step::Exchange`] do not fit into one.
     pub(super) fn new(mut plan: UndoPlan, has_parts: bool) -> Result<Self, Error> {
-        let (mut exchanges, mut exchange_bytes, mut reinserted_tables) = (0, 0, Vec::<TableRef>::new());
-        let (mut first_digest, rules) = (plan.digest.is_none().then(FirstDigest::default), plan.rules);
+        let mut exchanges = 0;
+        let mut exchange_bytes = 0;
+        let mut reinserted_tables = Vec::<TableRef>::new();
+        let mut first_digest = plan.digest.is_none().then(FirstDigest::default);
+        let rules = plan.rules;
         if plan.changes_unique_values || first_digest.is_some() {
             plan.for_each_row(|_, change, is_exchange| {
                 first_digest

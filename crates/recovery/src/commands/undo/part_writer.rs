@@ -61,7 +61,8 @@ impl PartWriter {
     ) -> Result<(), Error> {
         let UndoProgress { done, total, .. } = self.undo;
         let mut parts = parts(&self.plan, self.table.session.kind(), Purpose::Commit { done, rows });
-        let (mut progress, mut next_start) = (Progress::start(done, total), None);
+        let mut progress = Progress::start(done, total);
+        let mut next_start = None;
         while let Some(part) = parts.next().await {
             if let Some(start) = next_start {
                 sleep_until(start).await;
@@ -79,7 +80,8 @@ impl PartWriter {
     async fn commit(&mut self, part: Option<&Part>, row_ids: &RowIds) -> Result<(), Error> {
         let before = self.undo.done;
         let done = part.map_or(self.undo.total, |part| before + part.rows);
-        let (mut attempts, mut backoff) = (0, Backoff::new(FIRST_PAUSE, MAX_PAUSE));
+        let mut attempts = 0;
+        let mut backoff = Backoff::new(FIRST_PAUSE, MAX_PAUSE);
         loop {
             let report_before = self.report.clone();
             let Err(error) = self.try_commit(part, done, row_ids).await else { return Ok(()) };
@@ -108,15 +110,16 @@ impl PartWriter {
     }
 
     async fn try_commit(&mut self, part: Option<&Part>, done: u64, row_ids: &RowIds) -> Result<(), Error> {
-        let (mut after, conflicts_before) =
-            (UndoProgress { done, ..self.undo.clone() }, self.report.conflict_count);
+        let mut after = UndoProgress { done, ..self.undo.clone() };
+        let conflicts_before = self.report.conflict_count;
         self.table.begin_part(&self.undo, &after).await?;
         let mut writer = RowWriter { session: &mut self.table.session, row_ids, report: &mut self.report };
         if let Some(part) = part {
             writer.write(part, self.on_conflict).await?;
         } else {
             let mut parts = parts(&self.plan, writer.session.kind(), Purpose::OneTransaction);
-            let (mut progress, mut written) = (Progress::start(0, done), 0);
+            let mut progress = Progress::start(0, done);
+            let mut written = 0;
             while let Some(part) = parts.next().await {
                 writer.write(&part, self.on_conflict).await?;
                 written += part.rows;

@@ -121,7 +121,8 @@ impl Cutter<'_> {
 }
 
 pub(super) fn grouped(server: DbKind, changes: impl IntoIterator<Item = GuardedChange>) -> Vec<GuardedGroup> {
-    let (mut open, mut groups) = (GuardedGroups::new(Some(server)), Vec::new());
+    let mut open = GuardedGroups::new(Some(server));
+    let mut groups = Vec::new();
     for change in changes {
         let bytes = change_size(&change);
         groups.extend(open.add(change, bytes));

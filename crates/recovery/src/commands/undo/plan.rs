@@ -85,9 +85,11 @@ impl UndoPlan {
         mut report: UndoReport,
         rules: Rules,
     ) -> Result<Self, Error> {
-        let (mut size, mut lost_values, mut keyless_tables) =
-            (PlanSize::default(), HashSet::new(), BTreeSet::new());
-        let (mut changes_unique_values, mut inserts_keyless_rows) = (false, false);
+        let mut size = PlanSize::default();
+        let mut lost_values = HashSet::new();
+        let mut keyless_tables = BTreeSet::new();
+        let mut changes_unique_values = false;
+        let mut inserts_keyless_rows = false;
         let mut digest = matches!(rows, PlanRows::Histories(_)).then(PlanDigest::default);
         let masks = report.masks.clone();
         rows.for_each(&tables, rules, &masks, |versions, net, action| {
@@ -169,7 +171,8 @@ impl UndoPlan {
         &mut self,
         mut each: impl FnMut(&NetChange, GuardedChange) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let (PlanSize { deletes, updates, inserts, .. }, rules) = (self.size, self.rules);
+        let PlanSize { deletes, updates, inserts, .. } = self.size;
+        let rules = self.rules;
         for (phase, count) in Phase::ALL.into_iter().zip([deletes, updates, inserts]) {
             if count == 0 && !self.changes_unique_values {
                 continue;

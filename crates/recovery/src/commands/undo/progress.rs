@@ -112,7 +112,8 @@ mod tests {
 
     #[test]
     fn a_selection_is_shown_with_times() {
-        let (start, stop) = (Ts::compose(1_700_000_000_000, 0), Ts::compose(1_700_000_060_000, 0));
+        let start = Ts::compose(1_700_000_000_000, 0);
+        let stop = Ts::compose(1_700_000_060_000, 0);
         let text = selection_text(&format!("after {}, through {stop}, where a = 5, through 7", start.prev()));
         assert_eq!(
             text,

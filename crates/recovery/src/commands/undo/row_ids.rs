@@ -20,7 +20,8 @@ pub(super) struct RowIds(HashMap<(TableId, String), Vec<i64>>);
 impl RowIds {
     /// Finds the keyless rows that the plan deletes after its first `done` rows.
     pub(super) async fn read(plan: &SharedPlan, session: &mut Session, done: u64) -> Self {
-        let (mut ids, mut deletes) = (RowIds::default(), plan.lock().plan.size.deletes.saturating_sub(done));
+        let mut ids = RowIds::default();
+        let mut deletes = plan.lock().plan.size.deletes.saturating_sub(done);
         if deletes == 0 || !session.is_tidb() {
             return ids;
         }

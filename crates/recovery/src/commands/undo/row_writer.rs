@@ -145,7 +145,8 @@ impl RowWriter<'_> {
 
     /// Deletes the keyless rows of which all copies must go. Returns the indexes of the others.
     async fn delete_by_fingerprints(&mut self, group: &GuardedGroup) -> Result<Vec<usize>, Error> {
-        let (all, copies) = (0..group.changes().len(), group.changes()[0].copies);
+        let all = 0..group.changes().len();
+        let copies = group.changes()[0].copies;
         let Some(mut prints) = group.fingerprints() else { return Ok(all.collect()) };
         self.row_ids.limit(group, &mut prints);
         let counts = self.session.fetch_in_transaction(&format!("{} FOR UPDATE", prints.count_query())).await;
@@ -193,7 +194,8 @@ impl RowWriter<'_> {
             }
         }
         // A refused row stays as it was. So the rows that have just taken its values must give them back.
-        let (mut deletions, mut insertions) = (Vec::new(), Vec::new());
+        let mut deletions = Vec::new();
+        let mut insertions = Vec::new();
         for index in with_rows_that_wait(&locked, refused.clone()) {
             let mut reverse = locked[index].clone();
             std::mem::swap(&mut reverse.expected, &mut reverse.wanted);

@@ -147,7 +147,8 @@ impl ChangedRow<'_> {
             return Ok(self.undo(expected, wanted, 1, Guard::Row));
         }
         let verb = if expected.is_some() { "changed" } else { "deleted" };
-        let (count, last) = (net.later_unselected.count, net.later_unselected.last_commit_ts);
+        let count = net.later_unselected.count;
+        let last = net.later_unselected.last_commit_ts;
         let times = if count == 1 { "once".to_owned() } else { format!("{count} times") };
         let what = format!(
             "{verb} by other transactions since, {times}, last at {} (commit_ts {last})",
@@ -164,7 +165,9 @@ impl ChangedRow<'_> {
     }
 
     fn by_column(&self, present: Row, columns: &[ColumnHistory]) -> Action {
-        let (mut wanted, mut names, mut dependents) = (present.clone(), Vec::new(), Vec::new());
+        let mut wanted = present.clone();
+        let mut names = Vec::new();
+        let mut dependents = Vec::new();
         for ColumnHistory { offset, before, later } in columns {
             let (Some(column), Some(value)) =
                 (self.table.table.columns.get(*offset), wanted.get_mut(*offset))
@@ -184,7 +187,8 @@ impl ChangedRow<'_> {
         }
         match dependents.iter().copied().min() {
             Some(RecordId { commit_ts, .. }) => {
-                let (names, time) = (names.join(", "), local_time(commit_ts.ts()));
+                let names = names.join(", ");
+                let time = local_time(commit_ts.ts());
                 let what = format!(
                     "{names} changed by other transactions since, first at {time} (commit_ts {commit_ts})"
                 );

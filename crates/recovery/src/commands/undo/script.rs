@@ -39,7 +39,8 @@ const CHANGED_ROWS: &str = "IF(@@error_count = 0, ROW_COUNT(), -1)";
 pub fn write(plan: &mut UndoPlan, out: &mut dyn Write, path: &str) -> Result<(), Error> {
     let output_error = |source: io::Error| Error::Output { path: path.to_owned(), source };
     write_header(plan, out).map_err(output_error)?;
-    let (skips, is_small) = (plan.rules.skip_conflicts, plan.report().changed_rows() <= MAX_SINGLE_ROWS);
+    let skips = plan.rules.skip_conflicts;
+    let is_small = plan.report().changed_rows() <= MAX_SINGLE_ROWS;
     let masks = plan.report().masks.clone();
     let mut script = Script { out, masks: &masks, groups: GuardedGroups::new(None), skips, rows: 0 };
     plan.for_each_change(|net, change| {
@@ -173,7 +174,8 @@ impl Script<'_> {
     /// Deletes rows of a keyless table. One statement deletes those of which all copies must go. Each row also has a
     /// statement of its own, which reads the table only if the row was not among them.
     fn write_search(&mut self, group: &GuardedGroup) -> io::Result<()> {
-        let (prints, copies) = (group.fingerprints(), group.changes()[0].copies);
+        let prints = group.fingerprints();
+        let copies = group.changes()[0].copies;
         if let Some(prints) = &prints {
             self.delete_by_fingerprints(group, prints)?;
         }
@@ -222,8 +224,10 @@ impl Script<'_> {
     }
 
     fn write_end(&mut self, plan: &UndoPlan) -> io::Result<()> {
-        let ([before, after], rows) = (EXPLANATION, self.rows);
-        let (planned, left) = (plan.report().changed_rows(), plan.report().left_rows());
+        let [before, after] = EXPLANATION;
+        let rows = self.rows;
+        let planned = plan.report().changed_rows();
+        let left = plan.report().left_rows();
         let result = match plan.rules.skip_conflicts {
             false => format!("IF(@undo_missing = '', {rows}, 0) AS changed_rows"),
             true => format!(

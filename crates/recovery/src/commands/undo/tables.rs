@@ -133,7 +133,8 @@ impl FollowedTables {
     /// Marks the rows of `plain` as lost after EXCHANGE PARTITION. `plain` now has the id of the partition, and its
     /// former rows belong to the partitioned table.
     fn note_exchange(&mut self, plain: &TableRef, commit_ts: CommitTs) {
-        let (schema, name) = (&plain.schema, &plain.table.name);
+        let schema = &plain.schema;
+        let name = &plain.table.name;
         let is_plain = |followed: &&mut FollowedTable| {
             let present = &followed.present_version;
             followed.loss_reason.is_none()
@@ -150,7 +151,8 @@ impl FollowedTables {
     /// Adds notes about renamed tables, and about dropped and added columns.
     pub(super) fn add_notes(&self, report: &mut UndoReport) {
         for followed in self.tables.values().filter(|followed| followed.loss_reason.is_none()) {
-            let (first, present) = (&followed.first_version.table, &followed.present_version);
+            let first = &followed.first_version.table;
+            let present = &followed.present_version;
             let name = format!("{}.{}", present.schema, present.table.name);
             let first_name = format!("{}.{}", first.schema, first.table.name);
             if first_name != name {
@@ -220,7 +222,8 @@ impl FollowedTable {
                 "{name} has no key, and its columns changed, so its rows cannot be found again{hint}"
             )),
             _ => {
-                let (from, to) = (self.first_version.key_text(), present.key_text());
+                let from = self.first_version.key_text();
+                let to = present.key_text();
                 Some(format!("{name}: its key changed from {from} to {to}{hint}"))
             }
         };

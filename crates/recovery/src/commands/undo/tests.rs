@@ -35,7 +35,8 @@ pub(super) fn events(name: &str) -> Vec<Event> {
     let complete = objects.iter().map(|o| o.schema_version).max().unwrap_or(0);
     let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(0)));
     interpreter.add_schema_objects(objects, SchemaVersion(complete)).unwrap();
-    let (mut prewrites, mut records) = (BTreeMap::new(), Vec::new());
+    let mut prewrites = BTreeMap::new();
+    let mut records = Vec::new();
     for frame in fixtures::writes(name).unwrap() {
         let binlog = Binlog::decode(frame.payload).unwrap();
         match binlog.tp() {
@@ -56,7 +57,8 @@ pub(super) fn events(name: &str) -> Vec<Event> {
     let filter = TableFilter::user_tables(&[], &[], &[], &[]).unwrap();
     let mut events = Vec::new();
     for (commit_ts, start_ts, body) in records {
-        let (start_ts, commit_ts) = (StartTs::new(start_ts as u64), CommitTs::new(commit_ts as u64));
+        let start_ts = StartTs::new(start_ts as u64);
+        let commit_ts = CommitTs::new(commit_ts as u64);
         if let Interpreted::Event(event) = interpreter.interpret(start_ts, commit_ts, &body).unwrap() {
             events.extend(binlog_pull::filter_event(event, &filter));
         }
@@ -149,7 +151,8 @@ pub(super) fn common(expected: &DatabaseContents, mut actual: DatabaseContents) 
 
 async fn back_to(name: &str, from: &str, to: &str, comparison: &Comparison, memory: usize) {
     let events = events(name);
-    let (after, through) = (mark(name, to), mark(name, from));
+    let after = mark(name, to);
+    let through = mark(name, from);
     let limits = MemoryLimits { max_bytes: memory, ..MemoryLimits::default() };
     let mut plan = undo_of(&events, scope(after, through), through, limits);
     println!("{name}: {from} to {to}: {}", plan.report());
@@ -176,7 +179,8 @@ async fn concurrent_transactions_are_undone_across_ddl_with_little_memory() {
 #[tokio::test]
 async fn rows_of_every_type_are_undone() {
     let events = events("types");
-    let (after, through) = (mark("types", "mid"), mark("types", "v2_end"));
+    let after = mark("types", "mid");
+    let through = mark("types", "v2_end");
     let filter = TableFilter::new(&["types".into()], &[], &[], &[]).unwrap();
     let scope = UndoScope { filter, ..scope(after, through) };
     let mut plan = undo_of(&events, scope, through, MemoryLimits::default());
@@ -255,7 +259,8 @@ fn later_ddls_of_other_tables_do_not_concern_an_undone_transaction() {
 #[tokio::test]
 async fn unexpected_rows_stop_the_whole_undo() {
     let events = events("seed");
-    let (after, through) = (mark("seed", "full_backup"), mark("seed", "before_delete"));
+    let after = mark("seed", "full_backup");
+    let through = mark("seed", "before_delete");
     let mut plan = undo_of(&events, scope(after, through), through, MemoryLimits::default());
     let sql = sql_of(&mut plan);
     for server in servers(&events, through).await {
@@ -278,7 +283,8 @@ async fn unexpected_rows_stop_the_whole_undo() {
 #[tokio::test]
 async fn a_client_that_continues_after_an_error_changes_nothing() {
     let events = events("seed");
-    let (after, through) = (mark("seed", "full_backup"), mark("seed", "before_delete"));
+    let after = mark("seed", "full_backup");
+    let through = mark("seed", "before_delete");
     let mut plan = undo_of(&events, scope(after, through), through, MemoryLimits::default());
     let sql = sql_of(&mut plan);
     assert!(plan.report().changed_rows() > 1);
@@ -304,7 +310,8 @@ async fn a_client_that_continues_after_an_error_changes_nothing() {
 #[test]
 fn dropped_tables_need_a_restore() {
     let events = events("seed");
-    let (after, end) = (mark("seed", "full_backup"), mark("seed", "end"));
+    let after = mark("seed", "full_backup");
+    let end = mark("seed", "end");
     let plan = undo_of(&events, scope(after, end), end, MemoryLimits::default());
     let report = plan.report().to_string();
     assert!(!plan.report().is_complete());
@@ -317,7 +324,9 @@ fn dropped_tables_need_a_restore() {
 #[test]
 fn rows_that_changed_again_are_conflicts_unless_overwritten() {
     let events = events("txn");
-    let (after, through, seen) = (mark("txn", "loaded"), mark("txn", "t006"), mark("txn", "t012"));
+    let after = mark("txn", "loaded");
+    let through = mark("txn", "t006");
+    let seen = mark("txn", "t012");
     let plan = undo_of(&events, scope(after, through), seen, MemoryLimits::default());
     let report = plan.report();
     assert!(report.conflict_count > 0, "{report}");
@@ -329,14 +338,16 @@ fn rows_that_changed_again_are_conflicts_unless_overwritten() {
 #[test]
 fn a_condition_selects_rows() {
     let events = events("txn");
-    let (after, through) = (mark("txn", "loaded"), mark("txn", "t006"));
+    let after = mark("txn", "loaded");
+    let through = mark("txn", "t006");
     let only = |condition: &str| {
         let mut scope = scope(after, through);
         scope.filter = TableFilter::new(&[], &[("bank".into(), "accounts".into())], &[], &[]).unwrap();
         scope.condition = Some(Condition::parse(condition).unwrap());
         undo_of(&events, scope, through, MemoryLimits::default()).report().clone()
     };
-    let (all, one) = (only("id > 0"), only("id = 1"));
+    let all = only("id > 0");
+    let one = only("id = 1");
     assert!(all.selected_changes > one.selected_changes && one.selected_changes > 0, "{all}\n{one}");
     let rows: u64 = one.tables.values().map(RowCounts::total).sum();
     assert!(rows <= 1, "{one}");

@@ -149,7 +149,8 @@ impl UndoTable {
         may_repeat: bool,
     ) -> Result<(), Error> {
         let UndoProgress { id, through, conflicts_through, plan_digest, total, .. } = undo;
-        let (selection, take_back) = (text_literal(&undo.selection), text_literal(&undo.take_back));
+        let selection = text_literal(&undo.selection);
+        let take_back = text_literal(&undo.take_back);
         let sql = format!(
             "INSERT INTO {} VALUES ('{id}', 'running', USER(), UTC_TIMESTAMP(), {selection}, {through}, {conflicts_through}, '{plan_digest}', \
              {total}, 0, 0, {take_back})",
@@ -171,7 +172,9 @@ impl UndoTable {
         taken_back: Option<&(String, u64)>,
         may_repeat: bool,
     ) -> Result<(), Error> {
-        let (name, own_id, selection) = (self.name.clone(), &undo.id, equals_selection(&undo.selection));
+        let name = self.name.clone();
+        let own_id = &undo.id;
+        let selection = equals_selection(&undo.selection);
         self.execute(BEGIN_SQL).await?;
         // If another undo is committing its first part, this UPDATE waits for it. So it must run before the check
         // below.
@@ -253,7 +256,9 @@ impl UndoTable {
         // connection first.
         let _ = self.session.execute("ROLLBACK").await;
         let (done, skipped) = self.read_done(&undo.id).await?.ok_or(UndoError::TakenOver)?;
-        (undo.done, undo.skipped, undo.unconfirmed) = (done, skipped, 0);
+        undo.done = done;
+        undo.skipped = skipped;
+        undo.unconfirmed = 0;
         Ok(())
     }
 

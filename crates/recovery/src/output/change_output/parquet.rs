@@ -23,7 +23,8 @@ pub(super) fn open(
     temp_dir: &Path,
     masks: &Masks,
 ) -> Result<Box<dyn ChangeWriter>, Error> {
-    let (host, process) = (binlog_cli::hostname().unwrap_or_default(), std::process::id());
+    let host = binlog_cli::hostname().unwrap_or_default();
+    let process = std::process::id();
     // Two containers can have the same host name and process id.
     let random = RandomState::new().hash_one(process);
     let settings = Settings {

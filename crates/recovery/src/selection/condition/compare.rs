@@ -148,7 +148,8 @@ pub(super) fn compare(left: &Operand<'_>, right: &Operand<'_>) -> Option<Orderin
         (O::Time(_), _) | (_, O::Time(_)) => Some(left.time()?.cmp(&right.time()?)),
         (O::Duration(_), _) | (_, O::Duration(_)) => Some(left.duration()?.cmp(&right.duration()?)),
         _ => {
-            let (left_text, right_text) = (left.text()?, right.text()?);
+            let left_text = left.text()?;
+            let right_text = right.text()?;
             Some(match left.ignores_case() || right.ignores_case() {
                 true => lowercase(&left_text).cmp(&lowercase(&right_text)),
                 false => left_text.cmp(&right_text),
@@ -174,7 +175,8 @@ pub(super) fn like(operand: &Operand<'_>, pattern: &str) -> Option<bool> {
     let pattern: Vec<char> = pattern.chars().collect();
     // On a mismatch, backtrack only to the last `%`, and let it consume one more character. This bounds the time by
     // O(text length * pattern length).
-    let (mut text_index, mut pattern_index) = (0, 0);
+    let mut text_index = 0;
+    let mut pattern_index = 0;
     // `last_percent` holds the pattern index after the last `%`, and the text index where its match ends.
     let mut last_percent: Option<(usize, usize)> = None;
     while text_index < text.len() {
@@ -189,7 +191,8 @@ pub(super) fn like(operand: &Operand<'_>, pattern: &str) -> Option<bool> {
             text_index += 1;
         } else if let Some((after_percent, matched_end)) = last_percent {
             last_percent = Some((after_percent, matched_end + 1));
-            (pattern_index, text_index) = (after_percent, matched_end + 1);
+            pattern_index = after_percent;
+            text_index = matched_end + 1;
         } else {
             return Some(false);
         }
@@ -252,7 +255,8 @@ fn parse_time(text: &[u8]) -> Option<String> {
     let numbers = |text: &str, separator: char| {
         text.split(separator).map(|n| n.parse::<u32>().ok()).collect::<Option<Vec<_>>>()
     };
-    let (date, mut clock) = (numbers(date, '-')?, numbers(seconds, ':')?);
+    let date = numbers(date, '-')?;
+    let mut clock = numbers(seconds, ':')?;
     clock.resize(3, 0);
     let is_fraction = fraction.len() <= 6 && fraction.bytes().all(|b| b.is_ascii_digit());
     match (date.as_slice(), clock.as_slice(), is_fraction) {

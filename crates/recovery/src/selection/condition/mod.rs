@@ -142,7 +142,8 @@ impl<'a> Images<'a> {
             Node::Not(node) => self.evaluate(node, row).map(|truth| !truth),
             Node::IsTrue(node) => Some(self.evaluate(node, row) == Some(true)),
             Node::Compare(operator, left, right) => {
-                let (left, right) = (self.operand(left, row), self.operand(right, row));
+                let left = self.operand(left, row);
+                let right = self.operand(right, row);
                 operator.compare(&left, &right)
             }
             Node::In(operand, list) => {

@@ -26,7 +26,8 @@ fn from_pumps(capture: &str) -> Vec<Transaction> {
     let complete = objects.iter().map(|object| object.schema_version).max().unwrap_or(0);
     let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(0)));
     interpreter.add_schema_objects(objects, SchemaVersion(complete)).unwrap();
-    let (mut prewrites, mut commits) = (BTreeMap::new(), Vec::new());
+    let mut prewrites = BTreeMap::new();
+    let mut commits = Vec::new();
     for write in fixtures::writes(capture).unwrap() {
         let binlog = Binlog::decode(write.payload).unwrap();
         match binlog.tp() {
@@ -37,7 +38,8 @@ fn from_pumps(capture: &str) -> Vec<Transaction> {
     }
     commits.sort_unstable();
     let transaction = |(commit_ts, start_ts): (i64, i64)| {
-        let (commit, start) = (CommitTs::new(commit_ts as u64), StartTs::new(start_ts as u64));
+        let commit = CommitTs::new(commit_ts as u64);
+        let start = StartTs::new(start_ts as u64);
         match interpreter.interpret(start, commit, &prewrites[&start_ts]).unwrap() {
             Interpreted::Event(Event::Transaction(txn)) => Some(txn),
             _ => None,
@@ -52,7 +54,8 @@ fn from_files(capture: &str) -> Vec<Transaction> {
     fixtures::unpack_drainer_files(capture, dir.path()).unwrap();
     let everything = Range { after: CommitTs::ZERO, through: CommitTs::MAX };
     let mut records = Archive::open(dir.path()).unwrap().records(everything);
-    let (mut decoder, mut transactions) = (Decoder::typed(TimeZone::UTC), Vec::new());
+    let mut decoder = Decoder::typed(TimeZone::UTC);
+    let mut transactions = Vec::new();
     while let Some(part) = records.next().unwrap() {
         if let Some(Event::Transaction(txn)) = decoder.events(part).unwrap().pop() {
             transactions.push(txn);
@@ -122,7 +125,8 @@ fn the_history_of_all_types_leads_to_the_tables_of_tidb() {
 fn columns_have_proper_types() {
     let dir = written(&from_pumps("types"));
     let decimal = |scale| format!("FIXED_LEN_BYTE_ARRAY (16) (DECIMAL(38,{scale}))");
-    let (text, timestamp) = ("BYTE_ARRAY (STRING)", "INT64 (TIMESTAMP(MICROS,true))");
+    let text = "BYTE_ARRAY (STRING)";
+    let timestamp = "INT64 (TIMESTAMP(MICROS,true))";
     for (table, column, expected) in [
         ("ints", "time", timestamp),
         ("ints", "commit_ts", "INT64"),

@@ -25,8 +25,9 @@ fn rows_of_ranges_and_lists() {
             definitions.join(",")
         ))
     };
-    let (p0, p1, p2) =
-        (definition(1, "p0", "\"10\""), definition(2, "p1", "\"20\""), definition(3, "p2", "\"MAXVALUE\""));
+    let p0 = definition(1, "p0", "\"10\"");
+    let p1 = definition(2, "p1", "\"20\"");
+    let p2 = definition(3, "p2", "\"MAXVALUE\"");
     let before = of(&[p0, p1.clone(), p2]);
     let after = of(&[definition(9, "p0", "\"10\""), p1]);
     assert_eq!(
@@ -72,7 +73,8 @@ fn rows_of_a_default_hash_or_key_partition() {
     let name = |name: &str| format!(r#"{{"O":"{name}","L":"{name}"}}"#);
     let truncated = |head: &str| {
         let numbered = |first: i64| {
-            let (p0, p1) = (name("p0"), name("p1"));
+            let p0 = name("p0");
+            let p1 = name("p1");
             of(&format!(
                 r#"{{{head},"definitions":[{{"id":1,"name":{p0},"in_values":[["1"]]}},{{"id":{first},"name":{p1},"in_values":[["DEFAULT"]]}}]}}"#
             ))

@@ -46,7 +46,8 @@ impl TableColumns {
 
     /// Changes the columns as an ALTER TABLE of the source does.
     fn apply_alter(&mut self, before: &Table, after: &Table) {
-        let (before, after) = (TableColumns::of(before).is_writable, TableColumns::of(after).is_writable);
+        let before = TableColumns::of(before).is_writable;
+        let after = TableColumns::of(after).is_writable;
         if self.is_writable.is_empty() {
             return;
         }
@@ -265,7 +266,8 @@ async fn read_columns(
     skip_missing_columns: bool,
 ) -> Result<TableColumns, Error> {
     let sink_error = Error::cannot("read the destination's columns");
-    let (schema, name) = (&*table.schema, table.table.name.as_str());
+    let schema = &*table.schema;
+    let name = table.table.name.as_str();
     let sql = format!(
         "SELECT column_name, extra, column_type, CAST(character_maximum_length AS UNSIGNED) \
          FROM information_schema.columns WHERE table_schema = {} AND table_name = {}",
@@ -276,19 +278,22 @@ async fn read_columns(
     let mut types: HashMap<String, DestinationType> = HashMap::new();
     for row in connection.fetch(&sql).await.map_err(&sink_error)? {
         let text = |index: usize| row.try_get_unchecked::<String, _>(index).map_err(&sink_error);
-        let (column, extra) = (text(0)?.to_lowercase(), text(1)?.to_uppercase());
+        let column = text(0)?.to_lowercase();
+        let extra = text(1)?.to_uppercase();
         if binlog_database::describe::is_hidden_key(&column, &extra) {
             continue;
         }
         let generated = extra.contains("GENERATED") && !extra.contains("DEFAULT_GENERATED");
-        let (column_type, max_length) = (text(2)?.to_lowercase(), row.try_get(3).map_err(&sink_error)?);
+        let column_type = text(2)?.to_lowercase();
+        let max_length = row.try_get(3).map_err(&sink_error)?;
         types.insert(column.clone(), DestinationType { column_type, max_length });
         columns.is_writable.insert(column, !generated);
     }
     if columns.is_writable.is_empty() {
         return Ok(columns);
     }
-    let (mut missing, mut too_small) = (Vec::new(), Vec::new());
+    let mut missing = Vec::new();
+    let mut too_small = Vec::new();
     for column in table.table.columns.iter().filter(|c| c.is_writable()) {
         match types.get(&column.name.to_lowercase()) {
             None => missing.push(column.name.as_str()),

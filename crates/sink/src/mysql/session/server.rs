@@ -73,7 +73,8 @@ impl Server {
 async fn needs_hidden_keys(connection: &mut Connection) -> Result<bool, Error> {
     let sink_error = Error::cannot("read the server's settings");
     let settings = "SHOW VARIABLES WHERE Variable_name IN ('sql_require_primary_key', 'sql_generate_invisible_primary_key')";
-    let (mut requires_keys, mut supports_hidden_keys) = (false, false);
+    let mut requires_keys = false;
+    let mut supports_hidden_keys = false;
     for row in connection.fetch(settings).await.map_err(&sink_error)? {
         let text = |index: usize| row.try_get_unchecked::<String, _>(index).map_err(&sink_error);
         requires_keys |= text(1)?.eq_ignore_ascii_case("on");

@@ -32,7 +32,8 @@ pub(crate) fn is_narrower(destination: &DestinationType, source: &Column) -> boo
             }
         }
         tp::NEW_DECIMAL if name == "decimal" => {
-            let (digits, scale) = (first_number.unwrap_or(10), numbers.get(1).copied().unwrap_or(0));
+            let digits = first_number.unwrap_or(10);
+            let scale = numbers.get(1).copied().unwrap_or(0);
             scale < ty.decimal.max(0) || digits - scale < ty.flen - ty.decimal.max(0)
         }
         tp::DATETIME | tp::TIMESTAMP | tp::DURATION if matches!(name, "datetime" | "timestamp" | "time") => {

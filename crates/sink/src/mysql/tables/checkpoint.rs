@@ -257,7 +257,9 @@ impl CheckpointTable {
         checkpoint: &Checkpoint,
         json: String,
     ) -> Result<(), Error> {
-        let (table, cluster, new_text) = (self.table.clone(), self.cluster, literal::text(&json));
+        let table = self.table.clone();
+        let cluster = self.cluster;
+        let new_text = literal::text(&json);
         let sql = match (&self.topic, &self.stored_text) {
             (Some(topic), old_text) => topic_row::save(&table, topic, old_text.as_deref(), checkpoint),
             (None, Some(old_text)) => format!(

@@ -30,7 +30,8 @@ impl CheckpointCopy {
         &self,
         destination: &mut Connection,
     ) -> Result<Option<(Checkpoint, TsMap)>, Error> {
-        let (table, cluster) = (&self.table, self.cluster);
+        let table = &self.table;
+        let cluster = self.cluster;
         let sink_error = Error::cannot("read the copy of the checkpoint");
         let sql = format!(
             "create table if not exists {table}(clusterID bigint unsigned primary key, checkPoint mediumtext not null)"

@@ -17,7 +17,8 @@ fn mark_table() -> String {
 
 /// Returns the statement that marks the transactions of one connection. Each connection has its own row.
 pub(crate) fn update_mark_statement(marks: LoopbackMarks, id: usize) -> String {
-    let (table, channel) = (mark_table(), marks.channel);
+    let table = mark_table();
+    let channel = marks.channel;
     format!("update {table} set val=val+1 where id={id} and channel_id={channel} limit 1")
 }
 

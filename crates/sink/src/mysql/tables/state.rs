@@ -103,7 +103,8 @@ impl SavedState {
             } else {
                 checkpoint_table.save(connection, &copy, &copied_ts_map, unsure_through).await?;
             }
-            (checkpoint, ts_map) = (Some(copy), copied_ts_map);
+            checkpoint = Some(copy);
+            ts_map = copied_ts_map;
         }
         sink_tables.set_checkpoint_ts(checkpoint.map_or(CommitTs::ZERO, |c| c.commit_ts));
         if let Some(checkpoint) = checkpoint

@@ -17,7 +17,9 @@ pub(super) fn select(table: &str, topic: &str) -> String {
 
 /// Writes the row only if it still has `old_text`. `None`: only if there is no row.
 pub(super) fn save(table: &str, topic: &str, old_text: Option<&str>, new: &Checkpoint) -> String {
-    let (topic, ts, status) = (literal::text(topic), new.commit_ts, u8::from(!new.consistent));
+    let topic = literal::text(topic);
+    let ts = new.commit_ts;
+    let status = u8::from(!new.consistent);
     match old_text.map(literal::text) {
         Some(old) => {
             format!(

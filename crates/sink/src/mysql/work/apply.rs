@@ -66,8 +66,10 @@ impl<'a> OpenStatement<'a> {
 
     /// Records that a row was appended to the SQL. False: the row has no conflict key.
     fn row_appended(&mut self, layout: &Layout, change: &'a NetChange<'a>) -> bool {
-        (self.last_change, self.rows) = (change, self.rows + 1);
-        let (row, is_written) = (change.final_row.unwrap_or(change.key_row), change.final_row.is_some());
+        self.last_change = change;
+        self.rows = self.rows + 1;
+        let row = change.final_row.unwrap_or(change.key_row);
+        let is_written = change.final_row.is_some();
         layout.unique_keys.push_conflict_keys(&layout.table.table, row, is_written, &mut self.conflict_keys)
     }
 }
@@ -187,7 +189,8 @@ impl StatementWriter<'_> {
         mode: WriteMode,
         jobs: &mut Vec<PlannedJob>,
     ) -> Result<bool, Error> {
-        let (mut all_have_keys, mut open) = (true, None::<OpenStatement<'_>>);
+        let mut all_have_keys = true;
+        let mut open = None::<OpenStatement<'_>>;
         let verb = if mode == WriteMode::Replace { "REPLACE" } else { "INSERT" };
         let mut values = String::new();
         for put in puts {

@@ -43,7 +43,9 @@ pub(crate) fn plan_deletes<'a>(
     rows: &[&'a CopyCount<'a>],
     limits: Limits,
 ) -> Vec<PlannedDelete<'a>> {
-    let (mut deletes, mut group, mut group_bytes) = (Vec::new(), Vec::new(), 0);
+    let mut deletes = Vec::new();
+    let mut group = Vec::new();
+    let mut group_bytes = 0;
     for row in rows {
         let condition = statement::equal_row_condition(layout, row.row);
         // The prefilter repeats the values of the condition.
@@ -109,7 +111,8 @@ impl BulkDelete {
 
     /// Deletes the rows. Must run in a transaction.
     pub(crate) async fn run(&self, connection: &mut Connection) -> Result<(), RowError> {
-        let (mut rows_without_rest, mut expected) = (Vec::new(), 0);
+        let mut rows_without_rest = Vec::new();
+        let mut expected = 0;
         for (row, found) in self.rows.iter().zip(self.count_copies(connection).await?) {
             if found == row.copies {
                 rows_without_rest.push(row);

@@ -239,8 +239,8 @@ impl DdlRun {
             if classify(&error) == ErrorClass::Permanent {
                 if statement.skip_if_refused {
                     tracing::warn!(location = %statement.location, statement = self.query, %error, "skipped a DDL that the server does not support");
-                    let (location, why) =
-                        (&statement.location, server_message_without_values(&error.to_string()).to_string());
+                    let location = &statement.location;
+                    let why = server_message_without_values(&error.to_string()).to_string();
                     connection.doubts.add_omission(format!(
                         "`{}`.`{}`: the destination refuses its DDL: {why}",
                         location.schema, location.table

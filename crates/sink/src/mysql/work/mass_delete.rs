@@ -73,7 +73,8 @@ impl MassDelete {
         let can_reinsert =
             !layout.has_extra_columns && layout.table.table.columns.iter().all(|c| c.ty.tp != tp::JSON);
         let max_surplus = if can_reinsert { MAX_REINSERTED } else { 0 };
-        let (mut deleted, mut rest) = (Vec::new(), Vec::new());
+        let mut deleted = Vec::new();
+        let mut rest = Vec::new();
         for ((row, copies, commit_ts), found) in self.rows.iter().zip(counts) {
             let found = found.filter(|found| (*copies..=copies + max_surplus).contains(found)).unwrap_or(0);
             deleted.push(found);

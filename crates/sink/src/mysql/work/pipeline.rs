@@ -58,7 +58,8 @@ impl Pipeline {
     ) -> Self {
         let scheduler = Scheduler::new(last_ticket);
         let state = PipelineState { scheduler, running_jobs: 0, first_error: None, stopped: false };
-        let (job_ready, job_finished) = (Notify::new(), Notify::new());
+        let job_ready = Notify::new();
+        let job_finished = Notify::new();
         let shared = Arc::new(Shared { state: Mutex::new(state), job_ready, job_finished });
         let max_jobs = connections.len() * MAX_JOBS_PER_CONNECTION;
         let mut workers = JoinSet::new();

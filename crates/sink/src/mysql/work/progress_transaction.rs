@@ -369,7 +369,8 @@ fn plan_one_by_one<'r, 'a: 'r>(
                 (statement::update_where(layout, &assignments, &condition), "update")
             }
         };
-        let (sql, location) = (Arc::new(sql), layout.location_at(row.commit_ts));
+        let sql = Arc::new(sql);
+        let location = layout.location_at(row.commit_ts);
         parts.push(if unsure {
             TxnPart::Unsure { sql, location, action }
         } else {

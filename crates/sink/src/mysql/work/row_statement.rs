@@ -97,7 +97,8 @@ pub(crate) fn without_unplaced_rows<T>(
     let reason = "the destination has no partition for a row".to_owned();
     connection.doubts.add_at(location, DoubtCause::MissingRows, reason);
     let verb = tokens(sql).next()?;
-    let (comment, rest) = (sql.get(..verb.start)?, sql.get(verb.end()..)?);
+    let comment = sql.get(..verb.start)?;
+    let rest = sql.get(verb.end()..)?;
     let inserts = verb.is_word("insert") || verb.is_word("replace");
     Some(Arc::new(format!("{comment}{} IGNORE{rest}", if inserts { "INSERT" } else { "UPDATE" })))
 }

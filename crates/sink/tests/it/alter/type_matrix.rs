@@ -8,11 +8,19 @@ use crate::support::{Database, builder, created, in_db, insert, int, txn};
 
 /// Types, values of each, and the types that they are converted to.
 fn matrix() -> Vec<(ColumnType, &'static [&'static str], Vec<ColumnType>)> {
-    let (int_type, big, text) = (ColumnType::int(), ColumnType::bigint(), ColumnType::varchar(40));
-    let (second, milli, micro) = (ColumnType::datetime(0), ColumnType::datetime(3), ColumnType::datetime(6));
-    let (stamp, date) = (ColumnType::timestamp(0), ColumnType::date());
-    let (time, year, bit) = (number(tp::DURATION, 10, 0), number(tp::YEAR, 4, 0), number(tp::BIT, 10, 0));
-    let (cents, double) = (ColumnType::decimal(10, 2), ColumnType::double());
+    let int_type = ColumnType::int();
+    let big = ColumnType::bigint();
+    let text = ColumnType::varchar(40);
+    let second = ColumnType::datetime(0);
+    let milli = ColumnType::datetime(3);
+    let micro = ColumnType::datetime(6);
+    let stamp = ColumnType::timestamp(0);
+    let date = ColumnType::date();
+    let time = number(tp::DURATION, 10, 0);
+    let year = number(tp::YEAR, 4, 0);
+    let bit = number(tp::BIT, 10, 0);
+    let cents = ColumnType::decimal(10, 2);
+    let double = ColumnType::double();
     let names = of_names(tp::ENUM, &["x", "y"]);
     let set = of_names(tp::SET, &["x", "y"]);
     vec![
@@ -110,9 +118,11 @@ async fn sqlite_converts_values_as_tidb_does() {
             let before = table(old.clone());
             let after = changed(&before, |t| {
                 // TiDB gives a rewritten column a new ID.
-                (t.columns[1].id, t.columns[1].ty) = (9, new.clone());
+                t.columns[1].id = 9;
+                t.columns[1].ty = new.clone();
             });
-            let (from, to) = (&before.table.columns[1], &after.table.columns[1]);
+            let from = &before.table.columns[1];
+            let to = &after.table.columns[1];
             let mut rows: Vec<Row> = vec![vec![int(0), Some(Value::Null)]];
             for (id, text) in (1..).zip(values) {
                 rows.push(vec![int(id), Some(Value::from_text(text.as_bytes(), from).unwrap())]);
@@ -140,8 +150,10 @@ async fn sqlite_converts_values_as_tidb_does() {
 /// Servers have their own rules for conversions.
 #[tokio::test]
 async fn servers_convert_values_as_tidb_does() {
-    let (json, text) = (ColumnType::json(), ColumnType::varchar(60));
-    let (float, bigint) = (number(tp::FLOAT, 12, -1), ColumnType::bigint());
+    let json = ColumnType::json();
+    let text = ColumnType::varchar(60);
+    let float = number(tp::FLOAT, 12, -1);
+    let bigint = ColumnType::bigint();
     let mut matrix = matrix();
     matrix.extend([
         (text.clone(), &["1.5", "-2.5", "1e3", "1.4"][..], vec![bigint.clone()]),
@@ -169,7 +181,8 @@ async fn servers_convert_values_as_tidb_does() {
     let before = in_db(table.primary_key(&["id"]).build());
     let after = changed(&before, |t| {
         for (column, (.., new)) in t.columns.iter_mut().skip(1).zip(&pairs) {
-            (column.id, column.ty) = (column.id + 1000, (*new).clone());
+            column.id = column.id + 1000;
+            column.ty = (*new).clone();
         }
     });
     let rows = (0..4).map(|id| {

@@ -167,7 +167,8 @@ mod tests {
         let store = open();
         let mut fragments = Vec::new();
         for (commit_ts, start_ts, content) in records.iter().copied() {
-            let (ddl, bytes) = (content == "ddl", Some(Bytes::from(content)));
+            let ddl = content == "ddl";
+            let bytes = Some(Bytes::from(content));
             let (ddl_query, prewrite_value) = if ddl { (bytes, None) } else { (None, bytes) };
             let payload =
                 PrewriteBody { prewrite_value, ddl_query, ..PrewriteBody::default() }.encode_to_vec();
@@ -190,7 +191,9 @@ mod tests {
     fn binlogs(store: &Store, after: u64, batch_bytes: usize) -> Vec<String> {
         let (mut joiner, after) = Joiner::new(store.safe_point(), CommitTs::new(after));
         let mut scan = store.scan(Range { after, through: CommitTs::MAX }).unwrap();
-        let (mut binlogs, mut payload, mut announced) = (Vec::new(), Vec::new(), 0);
+        let mut binlogs = Vec::new();
+        let mut payload = Vec::new();
+        let mut announced = 0;
         while scan.complete_through() < store.watermark() {
             let batch = scan.next_batch(batch_bytes).unwrap();
             for (fragment, len) in joiner.join(batch, &scan).unwrap() {

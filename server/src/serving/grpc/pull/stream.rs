@@ -134,7 +134,8 @@ impl PullStream {
     /// Returns `through`, or the start of the first gap of the capture or the archive before it. Fails if the stream is at that
     /// gap, because the protocol cannot tell the drainer about it.
     fn end_before_gap(&self, snapshot: &Snapshot, through: CommitTs) -> Result<CommitTs, Status> {
-        let (store, after) = (&self.context.store, self.read_through.max(self.last_sent_ts));
+        let store = &self.context.store;
+        let after = self.read_through.max(self.last_sent_ts);
         if store.captured_after().is_none() && self.context.settings.archive.is_none()
             || self.context.settings.purged_pull == PurgedPull::Clamp
             || through <= after

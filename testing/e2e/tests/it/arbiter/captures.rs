@@ -15,7 +15,8 @@ fn commit_ts(message: &Bytes) -> u64 {
 /// Applies a capture to a MariaDB and to a SQLite file, with a restart in the middle. Skips the DDLs at the offsets
 /// that `skipped` returns for a file (true) or a server. Returns TiDB's tables, and those of both destinations.
 async fn apply(name: &str, skipped: impl Fn(bool) -> Vec<usize>) -> [DatabaseContents; 3] {
-    let (broker, folder) = (KafkaBroker::start(&[]).unwrap(), tempfile::tempdir().unwrap());
+    let broker = KafkaBroker::start(&[]).unwrap();
+    let folder = tempfile::tempdir().unwrap();
     let topic = Topic::new(&broker, &format!("arbiter-{name}"));
     let messages = fixtures::kafka_messages(&format!("{name}/messages")).unwrap();
     let server = Destination::Server(Box::new(Mariadb::start().unwrap()));

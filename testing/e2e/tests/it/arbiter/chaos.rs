@@ -35,7 +35,8 @@ fn arbiter(destination: &Destination, topic: &Topic) -> Process {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_destinations_equal_the_source_whatever_is_killed() {
-    let (seed, folder) = (seed(), tempfile::tempdir().unwrap());
+    let seed = seed();
+    let folder = tempfile::tempdir().unwrap();
     let mut rng = SmallRng::seed_from_u64(seed ^ 0xa4b1);
     let _pumps = start_pumps(folder.path(), 2);
     let mut broker = KafkaBroker::start(&[]).unwrap();
@@ -49,7 +50,8 @@ async fn the_destinations_equal_the_source_whatever_is_killed() {
     let mut running_drainer = drainer(folder.path(), &broker, &topic);
     let mut arbiters = destinations.each_ref().map(|destination| arbiter(destination, &topic));
 
-    let (begun, mut round) = (Instant::now(), 0);
+    let begun = Instant::now();
+    let mut round = 0;
     while round < 8 || begun.elapsed() < duration() {
         // While the broker is down, the source goes on.
         let broker_is_down = round % 8 == 4;

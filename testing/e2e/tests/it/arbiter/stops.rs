@@ -47,7 +47,8 @@ fn values(server: &Destination, table: &str) -> String {
 
 #[test]
 fn the_checkpoint_is_taken_over_both_ways() {
-    let (broker, server) = (KafkaBroker::start(&[]).unwrap(), server());
+    let broker = KafkaBroker::start(&[]).unwrap();
+    let server = server();
     let topic = Topic::new(&broker, "takeover");
     let row = || server.sql("SELECT * FROM tidb_binlog.arbiter_checkpoint");
     // These are the original's statements.
@@ -83,7 +84,8 @@ fn the_checkpoint_is_taken_over_both_ways() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_skipped_without_an_order() {
-    let (broker, server) = (KafkaBroker::start(&[]).unwrap(), server());
+    let broker = KafkaBroker::start(&[]).unwrap();
+    let server = server();
     let topic = Topic::new(&broker, "skips");
     server.fails(&topic, &[], 1, "the topic does not exist");
 
@@ -114,7 +116,8 @@ async fn nothing_is_skipped_without_an_order() {
 
 #[test]
 fn a_swap_of_names_happens_once() {
-    let (broker, server) = (KafkaBroker::start(&[]).unwrap(), server());
+    let broker = KafkaBroker::start(&[]).unwrap();
+    let server = server();
     let topic = Topic::new(&broker, "swap");
     topic.send(&[insert(10, 1), ddl(20, "CREATE TABLE u (v INT)")]);
     server.apply(&topic, 20, &[]);
@@ -132,7 +135,8 @@ fn a_swap_of_names_happens_once() {
 
 #[test]
 fn a_unique_key_that_the_source_drops_replaces_no_row() {
-    let (broker, server) = (KafkaBroker::start(&[]).unwrap(), server());
+    let broker = KafkaBroker::start(&[]).unwrap();
+    let server = server();
     let topic = Topic::new(&broker, "unique");
     let key = vec![Key { name: Some("k".into()), column_names: vec!["v".into()] }];
     let add_key = |commit_ts| ddl(commit_ts, "ALTER TABLE t MODIFY v INT NOT NULL, ADD UNIQUE k (v)");
@@ -149,10 +153,11 @@ fn a_unique_key_that_the_source_drops_replaces_no_row() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_unique_key_that_the_source_drops_replaces_no_row_in_a_file() {
-    let (broker, folder) = (KafkaBroker::start(&[]).unwrap(), tempfile::tempdir().unwrap());
+    let broker = KafkaBroker::start(&[]).unwrap();
+    let folder = tempfile::tempdir().unwrap();
     for (name, key, drop) in [("unique", "UNIQUE k", "INDEX k"), ("primary", "PRIMARY KEY", "PRIMARY KEY")] {
-        let (topic, file) =
-            (Topic::new(&broker, &format!("{name}-file")), Destination::File(folder.path().join(name)));
+        let topic = Topic::new(&broker, &format!("{name}-file"));
+        let file = Destination::File(folder.path().join(name));
         let listed = vec![Key { name: Some("k".into()), column_names: vec!["v".into()] }];
         topic.send(&[
             ddl(5, "CREATE DATABASE d"),
@@ -175,7 +180,8 @@ async fn a_unique_key_that_the_source_drops_replaces_no_row_in_a_file() {
 
 #[test]
 fn a_restart_passes_neither_a_refused_ddl_nor_a_good_message() {
-    let (broker, server) = (KafkaBroker::start(&[]).unwrap(), server());
+    let broker = KafkaBroker::start(&[]).unwrap();
+    let server = server();
     let topic = Topic::new(&broker, "refused");
     topic.send(&[insert(10, 1), ddl(20, "ALTER TABLE missing ADD w INT"), insert(30, 3)]);
     // After a crash, this error could mean that the DDL has already run.
@@ -188,7 +194,8 @@ fn a_restart_passes_neither_a_refused_ddl_nor_a_good_message() {
 
 #[test]
 fn a_new_topic_that_begins_after_the_checkpoint_of_the_original_is_a_gap() {
-    let (broker, server) = (KafkaBroker::start(&[]).unwrap(), server());
+    let broker = KafkaBroker::start(&[]).unwrap();
+    let server = server();
     let topic = Topic::new(&broker, "recreated");
     server.sql(
         "CREATE DATABASE tidb_binlog; \
@@ -202,7 +209,8 @@ fn a_new_topic_that_begins_after_the_checkpoint_of_the_original_is_a_gap() {
 #[test]
 fn a_stop_before_the_first_answer_of_a_broker_reads_nothing() {
     let folder = tempfile::tempdir().unwrap();
-    let (config, file) = (folder.path().join("arbiter.toml"), folder.path().join("down.db"));
+    let config = folder.path().join("arbiter.toml");
+    let file = folder.path().join("down.db");
     // With these messages, librdkafka can deadlock after a seek in an unknown topic.
     std::fs::write(&config, "[up.kafka]\ndebug = 'topic'").unwrap();
     let flags = format!(

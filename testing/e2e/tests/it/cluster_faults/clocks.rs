@@ -22,7 +22,8 @@ struct WallClock(PathBuf);
 
 impl WallClock {
     fn of(site: &mut Site) -> Self {
-        let (library, link) = (site.path("wall_clock.so"), site.path("wall_clock"));
+        let library = site.path("wall_clock.so");
+        let link = site.path("wall_clock");
         let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/cluster_faults/wall_clock.c");
         let mut cc = Command::new("cc");
         cc.args(["-shared", "-fPIC", "-O1", "-Wall", "-Werror", "-o"]).arg(&library).arg(source);
@@ -55,7 +56,8 @@ fn days_ahead(site: &Site, pump: usize) -> i64 {
 /// The first pump keeps its binlogs in the store for 7 days, the second only in its archive.
 #[tokio::test(flavor = "multi_thread")]
 async fn pumps_and_archives_keep_their_binlogs() {
-    let (mut site, bucket) = (Site::new(), S3Server::start());
+    let mut site = Site::new();
+    let bucket = S3Server::start();
     let clock = WallClock::of(&mut site);
     let archive = format!("-archive={}", bucket.url("pumps"));
     let flags = [vec![], vec![archive.as_str(), "-archive-interval=1s", "-archive-days=7", "-gc=10ms"]];
@@ -156,7 +158,8 @@ async fn a_pump_that_captures_may_learn_of_a_jump_from_tikv_first() {
 async fn a_drainer_keeps_its_binlog_files() {
     let mut site = Site::new();
     let _pump = site.start_pump(0, &[]);
-    let (clock, dir) = (WallClock::of(&mut site), site.path("files"));
+    let clock = WallClock::of(&mut site);
+    let dir = site.path("files");
     fs::create_dir(&dir).unwrap();
     let syncer = format!("db-type = \"file\"\nto = {{ dir = {dir:?}, retention-time = 7 }}");
     let savepoint = || {
@@ -179,7 +182,8 @@ async fn a_drainer_keeps_its_binlog_files() {
 /// anything before that time.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_relay_log_begins_at_the_time_of_pd() {
-    let (mut site, server) = (Site::new(), Mariadb::start().unwrap());
+    let mut site = Site::new();
+    let server = Mariadb::start().unwrap();
     let _pump = site.start_pump(0, &[]);
     let syncer = format!("to = {{ host = \"127.0.0.1\", port = {}, user = \"root\" }}", server.port());
     let mut drainer = site.start_drainer_with(&syncer);

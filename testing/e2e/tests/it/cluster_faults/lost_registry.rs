@@ -11,8 +11,8 @@ use super::site::{EAGER_GC, LIMIT, Site, eventually};
 #[tokio::test(flavor = "multi_thread")]
 async fn running_nodes_register_again_and_put_the_hold_back() {
     let mut site = Site::new();
-    let (mut pumps, mut drainer) =
-        ([0, 1].map(|pump| site.start_pump(pump, &EAGER_GC)), site.start_drainer());
+    let mut pumps = [0, 1].map(|pump| site.start_pump(pump, &EAGER_GC));
+    let mut drainer = site.start_drainer();
     let before = site.send(0, 0).await;
     site.run("binlogctl", &["hold", "-for=36500"]).unwrap();
     let hold = site.registry().await.hold().await.unwrap();
@@ -33,7 +33,8 @@ async fn running_nodes_register_again_and_put_the_hold_back() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restarted_drainer_waits_for_a_pump_that_was_down() {
     let mut site = Site::new();
-    let (mut pumps, mut drainer) = ([0, 1].map(|pump| site.start_pump(pump, &[])), site.start_drainer());
+    let mut pumps = [0, 1].map(|pump| site.start_pump(pump, &[]));
+    let mut drainer = site.start_drainer();
     let before = site.send(0, 0).await;
     site.wait_for_checkpoint(&mut drainer, before);
     drainer.kill9();
@@ -65,8 +66,8 @@ async fn a_restarted_drainer_waits_for_a_pump_that_was_down() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restarted_pump_remembers_the_nodes_that_were_down() {
     let mut site = Site::new();
-    let (mut pumps, mut drainer) =
-        ([0, 1].map(|pump| site.start_pump(pump, &EAGER_GC)), site.start_drainer());
+    let mut pumps = [0, 1].map(|pump| site.start_pump(pump, &EAGER_GC));
+    let mut drainer = site.start_drainer();
     let before = site.send(0, 0).await;
     site.wait_for_checkpoint(&mut drainer, before);
     assert!(drainer.stop(LIMIT).unwrap().success());
@@ -94,7 +95,8 @@ async fn a_restarted_pump_remembers_the_nodes_that_were_down() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pump_that_is_gone_for_good_can_be_taken_offline() {
     let mut site = Site::new();
-    let (mut pumps, mut drainer) = ([0, 1].map(|pump| site.start_pump(pump, &[])), site.start_drainer());
+    let mut pumps = [0, 1].map(|pump| site.start_pump(pump, &[]));
+    let mut drainer = site.start_drainer();
     let before = site.send(0, 0).await;
     site.wait_for_checkpoint(&mut drainer, before);
     pumps[1].kill9();

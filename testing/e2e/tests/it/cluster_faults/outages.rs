@@ -22,7 +22,8 @@ fn outage() -> Duration {
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_leader_of_pd_pumps_take_binlogs_and_the_drainer_waits() {
     let mut site = Site::new();
-    let (_pumps, mut drainer) = ([0, 1].map(|pump| site.start_pump(pump, &[])), site.start_drainer());
+    let _pumps = [0, 1].map(|pump| site.start_pump(pump, &[]));
+    let mut drainer = site.start_drainer();
     let before = site.send(0, 0).await;
     site.wait_for_checkpoint(&mut drainer, before);
 
@@ -47,7 +48,8 @@ async fn without_a_leader_of_pd_pumps_take_binlogs_and_the_drainer_waits() {
 #[tokio::test(flavor = "multi_thread")]
 async fn without_tikv_pumps_take_binlogs_and_the_drainer_waits() {
     let site = Site::new();
-    let (mut pump, mut drainer) = (site.start_pump(0, &[]), site.start_drainer());
+    let mut pump = site.start_pump(0, &[]);
+    let mut drainer = site.start_drainer();
     let before = site.send(0, 0).await;
     site.wait_for_checkpoint(&mut drainer, before);
 
@@ -81,7 +83,8 @@ async fn without_tikv_pumps_take_binlogs_and_the_drainer_waits() {
 async fn a_drainer_that_cannot_list_the_pumps_misses_no_new_pump() {
     const INVALID_ENTRY: &str = "/tidb-binlog/v1/pumps/invalid";
     let mut site = Site::new();
-    let (_first, mut drainer) = (site.start_pump(0, &[]), site.start_drainer());
+    let _first = site.start_pump(0, &[]);
+    let mut drainer = site.start_drainer();
     let before = site.send(0, 0).await;
     site.wait_for_checkpoint(&mut drainer, before);
 

@@ -41,7 +41,8 @@ impl Site {
     pub(super) fn in_cluster(cluster: FakeCluster) -> Self {
         let frames = fixtures::writes(CAPTURE).unwrap().into_iter();
         let binlogs = frames.map(|frame| Binlog::decode(frame.payload).unwrap()).collect();
-        let (folder, pump_ports) = (tempfile::tempdir().unwrap(), [free_port(), free_port()]);
+        let folder = tempfile::tempdir().unwrap();
+        let pump_ports = [free_port(), free_port()];
         Site { cluster, env: Vec::new(), folder, pump_ports, binlogs }
     }
 
@@ -97,7 +98,8 @@ impl Site {
 
     /// The binlogs of part 0, 1 or 2. No transaction is divided between parts.
     fn part(&self, part: usize) -> Range<usize> {
-        let (mut open, mut starts) = (HashSet::new(), Vec::new());
+        let mut open = HashSet::new();
+        let mut starts = Vec::new();
         for (index, binlog) in self.binlogs.iter().enumerate() {
             if open.is_empty() {
                 starts.push(index);
@@ -130,7 +132,8 @@ impl Site {
     /// Waits until the drainer has applied the whole capture, and compares its destination with TiDB's tables.
     pub(super) async fn assert_replicated(&self, drainer: &mut Process) {
         self.wait_for_checkpoint(drainer, last_commit_ts(CAPTURE));
-        let (mut copy, all) = (sqlite::contents(&self.path("copy.db")).await, schemas(CAPTURE));
+        let mut copy = sqlite::contents(&self.path("copy.db")).await;
+        let all = schemas(CAPTURE);
         copy.tables.retain(|(schema, _), _| all.contains(schema));
         assert_same(&fixtures::contents(CAPTURE, "end").unwrap(), &copy, &sqlite::comparison());
     }

@@ -27,7 +27,8 @@ fn return_to_snapshot(server: &mut SqlServer) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_destination_with_an_earlier_checkpoint_gets_the_lost_rows_again() {
-    let (mut setup, mut server) = (Setup::start().await, start_server());
+    let mut setup = Setup::start().await;
+    let mut server = start_server();
     let mut drainer = setup.start_drainer(&server, "", &[]);
     for (first, new_table, is_replica) in [(100, "second", false), (200, "third", true)] {
         setup.put_in_both(first..first + 10, "kept").await;
@@ -51,7 +52,8 @@ async fn a_destination_with_an_earlier_checkpoint_gets_the_lost_rows_again() {
 /// The checkpoint in the destination is the last one that the drainer has saved. It shows no loss.
 #[tokio::test(flavor = "multi_thread")]
 async fn rows_that_are_lost_between_two_checkpoints_are_written_again() {
-    let (mut setup, mut server) = (Setup::start().await, start_server());
+    let mut setup = Setup::start().await;
+    let mut server = start_server();
     let mut drainer = setup.start_drainer(&server, "", &[]);
     setup.put("keyed", 1..2, "kept").await;
     setup.assert_replicated(&mut drainer, &server);
@@ -70,7 +72,8 @@ async fn rows_that_are_lost_between_two_checkpoints_are_written_again() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn with_the_checkpoint_on_another_server_either_may_lose_commits() {
-    let (mut setup, mut servers) = (Setup::start().await, [start_server(), start_server()]);
+    let mut setup = Setup::start().await;
+    let mut servers = [start_server(), start_server()];
     let elsewhere = format!("[syncer.to.checkpoint]\ntype = \"mysql\"\nport = {}", servers[1].port());
     let mut drainer = setup.start_drainer(&servers[0], &elsewhere, &[]);
     for (first, loser) in [(100, 0), (200, 1)] {
@@ -89,7 +92,8 @@ async fn with_the_checkpoint_on_another_server_either_may_lose_commits() {
 /// Without `-initial-commit-ts`, a drainer that has no checkpoint starts at the present.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_destination_that_lost_its_checkpoint_stops_the_drainer() {
-    let (mut setup, mut server) = (Setup::start().await, start_server());
+    let mut setup = Setup::start().await;
+    let mut server = start_server();
     take_snapshot(&server);
     let from_now = ["-initial-commit-ts=-1"];
     let mut drainer = setup.start_drainer(&server, "", &from_now);
@@ -111,7 +115,8 @@ async fn a_destination_that_lost_its_checkpoint_stops_the_drainer() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_signal_stops_a_drainer_that_waits_for_a_read_only_replica() {
-    let (mut setup, mut server) = (Setup::start().await, start_server());
+    let mut setup = Setup::start().await;
+    let mut server = start_server();
     let rights = "SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, ALTER, INDEX";
     server.sql(&format!("CREATE USER app@'127.0.0.1'; GRANT {rights} ON *.* TO app@'127.0.0.1'")).unwrap();
     let mut drainer = setup.start_drainer(&server, "user = \"app\"", &[]);

@@ -58,7 +58,8 @@ async fn the_drainer_waits_until_mariadb_has_room_again() {
     if !has_own_mounts("the_drainer_waits_until_mariadb_has_room_again") {
         return;
     }
-    let (mut setup, mut server) = (Setup::start().await, Mariadb::start().unwrap());
+    let mut setup = Setup::start().await;
+    let mut server = Mariadb::start().unwrap();
     server.kill9();
     shell(&server, "mv data initial");
     let disk = SmallDisk::mount(&server.folder().join("data"));

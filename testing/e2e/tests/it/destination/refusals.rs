@@ -6,7 +6,8 @@ use super::setup::{LIMIT, Setup, begin, status, wait_for_lock_wait};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_victim_of_a_deadlock_is_applied_once() {
-    let (mut setup, server) = (Setup::start().await, Mariadb::start().unwrap());
+    let mut setup = Setup::start().await;
+    let server = Mariadb::start().unwrap();
     let mut drainer = setup.start_drainer(&server, "", &[]);
     setup.put_in_both(1..3, "old").await;
     setup.assert_replicated(&mut drainer, &server);
@@ -30,7 +31,8 @@ async fn the_victim_of_a_deadlock_is_applied_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rows_and_ddl_wait_while_the_destination_is_read_only() {
-    let (mut setup, server) = (Setup::start().await, Mariadb::start().unwrap());
+    let mut setup = Setup::start().await;
+    let server = Mariadb::start().unwrap();
     let rights = "SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, ALTER, INDEX";
     server.sql(&format!("CREATE USER app@'127.0.0.1'; GRANT {rights} ON *.* TO app@'127.0.0.1'")).unwrap();
     let mut drainer = setup.start_drainer(&server, "user = \"app\"", &[]);

@@ -28,7 +28,8 @@ fn apply(destination: &Destination, topic: &Topic, count: usize) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "./dev freeze"]
 async fn freeze() {
-    let (broker, folder) = (KafkaBroker::start(&[]).unwrap(), Folder::new());
+    let broker = KafkaBroker::start(&[]).unwrap();
+    let folder = Folder::new();
     let topic = Topic::new(&broker, "frozen");
     topic.send(&messages()[..KILLED_AT]);
     apply(&Destination::File(folder.root().join("copy.db")), &topic, KILLED_AT);

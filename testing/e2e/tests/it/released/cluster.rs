@@ -171,7 +171,8 @@ impl Site {
 
     /// The store and the binlog files must have everything up to one point, and the archive up to another.
     async fn expect_sources(&self, stored: &str, archived: &str) {
-        let (store, archive) = (self.folder.path("pump"), self.archive_url());
+        let store = self.folder.path("pump");
+        let archive = self.archive_url();
         for source in [&store, &archive] {
             run("tools", &["verify", "-store", source]).unwrap();
         }
@@ -213,7 +214,8 @@ fn block_ddl(server: &SqlServer) -> Process {
     let tables = server.dump_all().unwrap().tables.into_keys();
     let reads: String =
         tables.map(|(schema, table)| format!("SELECT 1 FROM `{schema}`.`{table}`;")).collect();
-    let (port, sql) = (format!("--port={}", server.port()), format!("BEGIN; {reads} SELECT SLEEP(3600)"));
+    let port = format!("--port={}", server.port());
+    let sql = format!("BEGIN; {reads} SELECT SLEEP(3600)");
     let client =
         Process::start("mariadb", ["--no-defaults", "--host=127.0.0.1", &port, "--user=root", "-e", &sql]);
     wait_for_session(server, "User sleep");
@@ -234,7 +236,8 @@ async fn freeze_example(example: Example) {
     let pump = site.start_pump();
     let mut files = site.start_drainer("files", &site.files_config());
     let end = if example.has_databases {
-        let (mut first, second) = (Mariadb::start().unwrap(), Mariadb::start().unwrap());
+        let mut first = Mariadb::start().unwrap();
+        let second = Mariadb::start().unwrap();
         let mut relayed = site.start_drainer("relayed", &site.relayed_config(&first));
         let mut split = site.start_drainer("split", &split_config(&second, &first));
         let mut sqlite = site.start_drainer("sqlite", &site.sqlite_config());
@@ -305,7 +308,8 @@ async fn read_and_continue(example: Example) {
         let (end, truth) = (last_commit_ts(example.capture), site.truth("end"));
         if let Some(([first, second], [mut relayed, mut split, mut sqlite])) = servers.as_ref().zip(drainers)
         {
-            let (file, all) = (site.folder.root().join("copy.db"), schemas(example.capture));
+            let file = site.folder.root().join("copy.db");
+            let all = schemas(example.capture);
             wait_for_checkpoint(&mut relayed, end, || checkpoint(first));
             wait_for_checkpoint(&mut split, end, || split_checkpoint(first));
             wait_for_checkpoint(&mut sqlite, end, || file_checkpoint(&file));

@@ -11,7 +11,8 @@ use crate::support::{file_checkpoint, start_drainer, start_pumps_with, wait_for_
 
 /// Starts the nodes, writes a new database, and waits for the drainer. Returns all changes as JSON.
 fn write(folder: &Folder, database: &str) -> (String, Vec<Process>) {
-    let (cluster, copy) = (folder.path("cluster"), folder.path("copy.db"));
+    let cluster = folder.path("cluster");
+    let copy = folder.path("copy.db");
     let mut nodes = start_pumps_with(folder.root(), 1, &["-gc=36500"]);
     let mut drainer = start_drainer(folder.root(), "sqlite", &format!("path = '{copy}'"), &[]);
     run("tools", &["workload", "-cluster-dir", &cluster, "-db", database, "-seconds=1", "-sessions=1"])

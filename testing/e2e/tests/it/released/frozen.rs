@@ -44,7 +44,8 @@ impl Folder {
     pub(super) fn of_all_releases(name: &str) -> impl Iterator<Item = Self> {
         of_all_releases(&format!("{name}.tar.zst")).into_iter().map(|file| {
             println!("{}", file.display());
-            let (folder, tar) = (Folder::new(), tempfile::NamedTempFile::new().unwrap());
+            let folder = Folder::new();
+            let tar = tempfile::NamedTempFile::new().unwrap();
             fs::write(tar.path(), unzstd(&fs::read(file).unwrap()).unwrap()).unwrap();
             let mut unpack = Command::new("tar");
             unpack.args(["--extract", "--no-same-owner", "--file"]).arg(tar.path()).current_dir(&folder.0);

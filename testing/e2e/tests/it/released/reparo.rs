@@ -55,8 +55,10 @@ async fn freeze() {
 }
 
 async fn freeze_restores() {
-    let (system, folder) = (replayed("ddl").await, Folder::new());
-    let (stop, middle) = (stop_at("ddl", "end"), Some(point("ddl", "s040").raw()));
+    let system = replayed("ddl").await;
+    let folder = Folder::new();
+    let stop = stop_at("ddl", "end");
+    let middle = Some(point("ddl", "s040").raw());
     for (name, method) in [("net.sql", "-replay=false"), ("replay.sql", "-replay")] {
         let server = Mariadb::start().unwrap();
         interrupt(&system, &[&stop, method, "-into", &server.url()], || {
@@ -76,7 +78,8 @@ async fn freeze_restores() {
 #[tokio::test(flavor = "multi_thread")]
 async fn interrupted_restores_resume() {
     let system = replayed("ddl").await;
-    let (stop, truth) = (stop_at("ddl", "end"), fixtures::contents("ddl", "end").unwrap());
+    let stop = stop_at("ddl", "end");
+    let truth = fixtures::contents("ddl", "end").unwrap();
     let resume = |flags: &[&str]| {
         let (_, messages) = reparo(&system, "restore", &[&[stop.as_str()], flags].concat()).unwrap();
         assert!(messages.contains("resuming an interrupted restore"), "{messages}");
@@ -98,10 +101,13 @@ async fn interrupted_restores_resume() {
 }
 
 async fn freeze_backup() {
-    let (system, folder, present) = (replayed("types").await, Folder::new(), point("types", "mid"));
+    let system = replayed("types").await;
+    let folder = Folder::new();
+    let present = point("types", "mid");
     let live = live_server(&system, present, &[TidbSnapshots::VERSION]);
     let port = TidbSnapshots { moments: &[(present, &live)], present, safe_point: Ts::ZERO }.serve().unwrap();
-    let (tidb, backup) = (format!("mysql://reader@127.0.0.1:{port}"), folder.path("backup"));
+    let tidb = format!("mysql://reader@127.0.0.1:{port}");
+    let backup = folder.path("backup");
     run("reparo", &["backup", "-live", &tidb, "-db=types", "-out", &backup]).unwrap();
 
     let server = Mariadb::start().unwrap();
@@ -121,7 +127,8 @@ async fn a_backup_is_loaded_and_its_interrupted_load_resumes() {
     let truth = selected(fixtures::contents("types", "v2_end").unwrap(), &["types"]);
     for folder in Folder::of_all_releases("backup") {
         for server in [Mariadb::start().unwrap(), folder.server_with("loading.sql")] {
-            let (backup, stop) = (folder.path("backup"), stop_at("types", "v2_end"));
+            let backup = folder.path("backup");
+            let stop = stop_at("types", "v2_end");
             reparo(
                 &system,
                 "restore",
@@ -135,7 +142,8 @@ async fn a_backup_is_loaded_and_its_interrupted_load_resumes() {
 
 /// Takes back the four changes of `seed` after its backup, each in a transaction of its own.
 fn undo(system: &System, server: &SqlServer) -> Result<(String, String), String> {
-    let (after, stop) = (point("seed", "full_backup"), point("seed", "before_drop"));
+    let after = point("seed", "full_backup");
+    let stop = point("seed", "before_drop");
     let range = [format!("-after-tso={after}"), format!("-stop={stop}"), format!("-seen-tso={stop}")];
     reparo(system, "undo", &[&range[0], &range[1], &range[2], "-batch=1", "-into", &server.url()])
 }
@@ -145,7 +153,8 @@ fn look(system: &System, flags: &[&str]) -> Result<(String, String), String> {
 }
 
 async fn freeze_undo_and_parquet() {
-    let (system, folder) = (replayed("seed").await, Folder::new());
+    let system = replayed("seed").await;
+    let folder = Folder::new();
     let server = live_server(&system, point("seed", "before_drop"), &[]);
     let trigger = format!(
         "CREATE TRIGGER {DATABASE}.interrupt BEFORE DELETE ON {DATABASE}.jan_test_1 FOR EACH ROW \

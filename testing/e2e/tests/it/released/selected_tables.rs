@@ -12,8 +12,10 @@ use crate::sqlite;
 #[test]
 #[ignore = "./dev freeze"]
 fn freeze() {
-    let (bucket, folder) = (S3Server::start(), Folder::new());
-    let (url, ours) = (bucket.url("archive"), format!("-db={FIRST}"));
+    let bucket = S3Server::start();
+    let folder = Folder::new();
+    let url = bucket.url("archive");
+    let ours = format!("-db={FIRST}");
     let flags = [&ours, &format!("-archive={url}"), "-archive-interval=1s"];
     let mut system = capturing_with("seed", &flags);
     system.cluster.play_until(Ts::MAX);
@@ -26,13 +28,15 @@ fn freeze() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn store_and_archive_have_their_tables_and_refuse_others() {
-    let (stop, mut expected) = (point("seed", "before_delete"), contents("seed", "before_delete"));
+    let stop = point("seed", "before_delete");
+    let mut expected = contents("seed", "before_delete");
     expected.tables.retain(|(database, _), _| database == FIRST);
     for folder in Folder::of_all_releases("selected-tables") {
         let bucket = S3Server::start();
         copy_dir(folder.path("bucket"), bucket.dir());
         for (from, name) in [(folder.path("pump"), "store.db"), (bucket.url("archive"), "archive.db")] {
-            let (until, file) = (format!("-stop-tso={stop}"), folder.path(name));
+            let until = format!("-stop-tso={stop}");
+            let file = folder.path(name);
             run(
                 "reparo",
                 &["restore", "-from", &from, "-db", FIRST, &until, "-dest-type=sqlite", "-dest-path", &file],

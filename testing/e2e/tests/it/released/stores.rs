@@ -31,7 +31,8 @@ fn freeze_pump(mut system: System, name: &str) {
 
 async fn freeze_captured() {
     let mut system = capturing(RECORDING, 1);
-    let (files, at) = (Folder::new(), point(RECORDING, PAUSED_AT));
+    let files = Folder::new();
+    let at = point(RECORDING, PAUSED_AT);
     system.start_drainer_to_files(files.root()).unwrap();
     system.cluster.play_until(at);
     // Regions that have just split need further messages before they have a resolved timestamp.

@@ -21,8 +21,11 @@ const MYSQL_GREETING: &[u8] = b"\x49\0\0\0\x0a8.0.0\0\x01\0\0\0saltsalt\0\xff\xf
     \0\0\0\0\0\0\0\0\0\0saltsaltsalt\0mysql_native_password\0";
 
 fn files(authority: &Authority, name: &str) -> TlsConfig {
-    let (own, text) = (authority.issue(name, name).unwrap(), |path: &Path| path.display().to_string());
-    let (ssl_ca, ssl_cert, ssl_key) = (text(&authority.ca()), text(&own.cert), text(&own.key));
+    let own = authority.issue(name, name).unwrap();
+    let text = |path: &Path| path.display().to_string();
+    let ssl_ca = text(&authority.ca());
+    let ssl_cert = text(&own.cert);
+    let ssl_key = text(&own.key);
     TlsConfig { ssl_ca, ssl_cert, ssl_key, cert_allowed_cn: Vec::new() }
 }
 
@@ -38,7 +41,8 @@ fn listen(
     is_mysql: bool,
 ) -> (SocketAddr, Receiver<Result<(), String>>) {
     let listener = runtime.block_on(TcpListener::bind((ip, 0))).unwrap();
-    let (address, handshake) = (listener.local_addr().unwrap(), Handshake::new(own).unwrap());
+    let address = listener.local_addr().unwrap();
+    let handshake = Handshake::new(own).unwrap();
     let (sender, results) = mpsc::channel();
     runtime.spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
@@ -81,10 +85,13 @@ const CLIENTS: [(&str, &str, &str); 15] = [
 
 #[test]
 fn clients_refuse_a_server_with_another_authority_or_name() {
-    let (authority, other) = (Authority::new("ca").unwrap(), Authority::new("other").unwrap());
-    let (own, server, stranger) =
-        (files(&authority, "own"), files(&authority, "real"), files(&other, "real"));
-    let (cluster, runtime) = (FakeCluster::start_tls(&authority).unwrap(), Runtime::new().unwrap());
+    let authority = Authority::new("ca").unwrap();
+    let other = Authority::new("other").unwrap();
+    let own = files(&authority, "own");
+    let server = files(&authority, "real");
+    let stranger = files(&other, "real");
+    let cluster = FakeCluster::start_tls(&authority).unwrap();
+    let runtime = Runtime::new().unwrap();
     let registry = runtime.block_on(Registry::etcd(&[cluster.url()], &own)).unwrap();
     let dir = tempfile::tempdir().unwrap();
     // The certificates name only 127.0.0.1.
@@ -104,7 +111,8 @@ fn clients_refuse_a_server_with_another_authority_or_name() {
                 text.replace("PD", &cluster.url()).replace("CA", &format!("{:?}", own.ssl_ca))
             };
             let mut words: Vec<String> = fill(command).split(' ').map(str::to_owned).collect();
-            let (name, mut config) = (words.remove(0), fill(config) + "\n");
+            let name = words.remove(0);
+            let mut config = fill(config) + "\n";
             match name.as_str() {
                 "arbiter" => words.push("-addr=127.0.0.1:0".to_owned()),
                 "binlogctl" => {
@@ -141,7 +149,8 @@ fn clients_refuse_a_server_with_another_authority_or_name() {
 #[test]
 fn a_client_with_an_authority_sends_nothing_to_a_mysql_without_tls() {
     use std::io::{Read as _, Write as _};
-    let (authority, dir) = (Authority::new("ca").unwrap(), tempfile::tempdir().unwrap());
+    let authority = Authority::new("ca").unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let config = dir.path().join("config");
     fs::write(&config, section("dest-db.security", &files(&authority, "own"))).unwrap();
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
@@ -155,7 +164,9 @@ fn a_client_with_an_authority_sends_nothing_to_a_mysql_without_tls() {
         accepted = listener.accept().ok();
         accepted.is_some()
     }));
-    let (mut stream, mut greeting, mut received) = (accepted.unwrap().0, MYSQL_GREETING.to_vec(), Vec::new());
+    let mut stream = accepted.unwrap().0;
+    let mut greeting = MYSQL_GREETING.to_vec();
+    let mut received = Vec::new();
     greeting[25] &= !8;
     stream.write_all(&greeting).unwrap();
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
@@ -165,11 +176,15 @@ fn a_client_with_an_authority_sends_nothing_to_a_mysql_without_tls() {
 
 #[test]
 fn nodes_admit_only_allowed_certificates_and_guard_their_endpoints() {
-    let (authority, other) = (Authority::new("ca").unwrap(), Authority::new("other").unwrap());
-    let (own, guest, forged) =
-        (files(&authority, "binlog"), files(&authority, "guest"), files(&other, "binlog"));
-    let (cluster, dir) = (FakeCluster::start_tls(&authority).unwrap(), tempfile::tempdir().unwrap());
-    let (config, token) = (dir.path().join("config"), dir.path().join("token"));
+    let authority = Authority::new("ca").unwrap();
+    let other = Authority::new("other").unwrap();
+    let own = files(&authority, "binlog");
+    let guest = files(&authority, "guest");
+    let forged = files(&other, "binlog");
+    let cluster = FakeCluster::start_tls(&authority).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let config = dir.path().join("config");
+    let token = dir.path().join("token");
     fs::write(&token, "right").unwrap();
     let nodes = [
         ("drainer", "-dest-db-type=file", ["PUT /skip/5", "PUT /state/other/close", "GET /status"]),

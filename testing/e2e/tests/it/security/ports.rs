@@ -35,7 +35,9 @@ struct Victim {
 
 impl Victim {
     fn start(name: &str, dir: &Path, flags: &str, ready: &str) -> Self {
-        let (port, program, dir) = (free_port(), program(name), dir.display());
+        let port = free_port();
+        let program = program(name);
+        let dir = dir.display();
         let command = format!("cd {dir}; ulimit -n {FILES}; exec {program:?} -addr 127.0.0.1:{port} {flags}");
         let mut process = Process::start("sh", ["-c", &command]).unwrap();
         process.wait_for_output(ready, TIMEOUT).unwrap();
@@ -88,7 +90,8 @@ impl Victim {
 
     /// Makes a call of gRPC, and waits until its answer begins. A program drops the calls of a closed connection.
     fn call(&self, call: Vec<u8>) {
-        let (mut stream, mut head) = (self.connect(), [0; 9]);
+        let mut stream = self.connect();
+        let mut head = [0; 9];
         stream.set_read_timeout(Some(TIMEOUT / 300)).unwrap();
         let _ = stream.write_all(&connection([call]));
         while stream.read_exact(&mut head).is_ok() && ![HEADERS, RESET].contains(&head[3]) {
@@ -101,9 +104,12 @@ impl Victim {
     fn attack(mut self, calls: &[(&str, Vec<u8>)], serves: impl Fn(&Self)) {
         let long_rounds = || std::env::var("BINLOG_ATTACK_ROUNDS").map_or(100, |text| text.parse().unwrap());
         let rounds = std::env::var_os("BINLOG_TEST_LONG").map_or(2, |_| long_rounds());
-        let (mut mutator, floods) = (Mutator::new(), floods(calls[0].0));
+        let mut mutator = Mutator::new();
+        let floods = floods(calls[0].0);
         serves(&self);
-        let (files, at_start, mut after_first) = (self.open_files(), self.memory_mib("VmRSS:"), None);
+        let files = self.open_files();
+        let at_start = self.memory_mib("VmRSS:");
+        let mut after_first = None;
         for _ in 0..rounds {
             self.send_mutations(&mut mutator, calls);
             floods.iter().for_each(|bytes| self.send(bytes));
@@ -114,8 +120,9 @@ impl Victim {
             assert!(wait_until(TIMEOUT, || self.open_files() < files + 16), "connections stay open");
             after_first.get_or_insert_with(|| self.memory_mib("VmHWM:"));
         }
-        let (peak, end, after_first) =
-            (self.memory_mib("VmHWM:"), self.memory_mib("VmRSS:"), after_first.unwrap());
+        let peak = self.memory_mib("VmHWM:");
+        let end = self.memory_mib("VmRSS:");
+        let after_first = after_first.unwrap();
         println!("MiB at the start: {at_start}, first peak: {after_first}, peak: {peak}, at the end: {end}");
         assert!(peak < at_start + MAX_PEAK_MIB && end < after_first + MAX_GROWTH_MIB);
         let _slow_clients = self.slow_clients();

@@ -38,7 +38,8 @@ struct Site {
 
 impl Site {
     fn new() -> Self {
-        let (given, written) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let given = tempfile::tempdir().unwrap();
+        let written = tempfile::tempdir().unwrap();
         fs::write(given.path().join("secret"), MARK).unwrap();
         fs::write(given.path().join("key"), MARK.to_owned() + &"0".repeat(52)).unwrap();
         let profile = format!("[default]\naws_access_key_id = test\naws_secret_access_key = {MARK}");
@@ -113,7 +114,9 @@ fn encrypted() -> String {
 
 #[test]
 fn secrets_in_use_appear_nowhere() {
-    let (mut site, server, s3) = (Site::new(), Mariadb::start().unwrap(), S3Server::start());
+    let mut site = Site::new();
+    let server = Mariadb::start().unwrap();
+    let s3 = S3Server::start();
     server
         .sql(&format!(
             "CREATE USER me@'127.0.0.1' IDENTIFIED BY '{MARK}'; GRANT ALL ON *.* TO me@'127.0.0.1'"
@@ -121,7 +124,8 @@ fn secrets_in_use_appear_nowhere() {
         .unwrap();
     let authority = Authority::new("ca").unwrap();
     let key = fs::read_to_string(authority.issue("own", "own").unwrap().key).unwrap();
-    let (encrypted, pump_port) = (encrypted(), free_port().to_string());
+    let encrypted = encrypted();
+    let pump_port = free_port().to_string();
     site.secrets.extend([
         key.lines().nth(2).unwrap().to_owned(),
         encrypted.clone(),
@@ -243,7 +247,8 @@ fn a_crash_leaves_no_memory_in_a_core_dump() {
         format!("binlogctl pumps -from pd://{closed}"),
         format!("tools stat -from pd://{closed}"),
     ] {
-        let (programs, dir) = (program("pump").with_file_name(""), site.written.path());
+        let programs = program("pump").with_file_name("");
+        let dir = site.written.path();
         let script = format!("cd {dir:?}; ulimit -c $(ulimit -H -c); exec {}{command}", programs.display());
         let mut process = Process::start_with_env("sh", ["-c", &script], &ENVIRONMENT).unwrap();
         // This also applies if the machine sends dumps to another place.

@@ -37,7 +37,8 @@ fn killed_replica(seed: u64) -> &'static str {
 pub(crate) fn judge_seeds(site: &mut Site) -> Result<()> {
     let mut oracle = Oracle::start(site)?;
     let seeds: Vec<u64> = seeds()?.collect();
-    let (mut total, mut failed) = (Verdict::default(), Vec::new());
+    let mut total = Verdict::default();
+    let mut failed = Vec::new();
     for group in seeds.chunks(SEEDS_AT_ONCE) {
         let scenarios = group.iter().map(|seed| scenario(*seed, site.mode)).collect::<Result<Vec<_>>>()?;
         oracle.killed = Some(killed_replica(group[0]));

@@ -108,7 +108,8 @@ impl Script {
     }
 
     fn change_settings(&mut self, session: u32) {
-        let (mode, zone) = (pick(&mut self.random, &SQL_MODES), pick(&mut self.random, &TIME_ZONES));
+        let mode = pick(&mut self.random, &SQL_MODES);
+        let zone = pick(&mut self.random, &TIME_ZONES);
         self.run(session, "", &format!("SET sql_mode = {mode}, time_zone = '{zone}'"));
     }
 
@@ -124,7 +125,8 @@ impl Script {
             let create = self.create_table(name);
             self.run(DDL_SESSION, "try", &create);
         }
-        let (first, second) = (self.tables[0].name().clone(), self.tables[1].name().clone());
+        let first = self.tables[0].name().clone();
+        let second = self.tables[1].name().clone();
         if self.random.random_bool(0.3) {
             self.lines.push(format!("-- route: {}.{} -> s{seed}_far.routed", first.database, first.table));
         }
@@ -348,7 +350,8 @@ impl Script {
             return self.add_column(index);
         }
         let number = self.number();
-        let (table, random) = (&mut self.tables[index], &mut self.random);
+        let table = &mut self.tables[index];
+        let random = &mut self.random;
         let position = random.random_range(0..table.columns.len());
         let old = quoted(&table.columns[position].name);
         let column = &mut table.columns[position];
@@ -373,7 +376,8 @@ impl Script {
     }
 
     fn create_view(&mut self, table: &Name) -> String {
-        let (view, other) = (self.new_name(), pick(&mut self.random, &self.tables).name().clone());
+        let view = self.new_name();
+        let other = pick(&mut self.random, &self.tables).name().clone();
         let query = pick(&mut self.random, &VIEWS).replace("{short}", &quoted(&table.table));
         let query = query.replace("{t}", &self.spell(table)).replace("{u}", &self.spell(&other));
         format!("CREATE VIEW {} AS {query}", view.sql())

@@ -60,7 +60,9 @@ fn without<'a>(lines: &[&'a str], positions: &[usize]) -> Vec<&'a str> {
 
 /// Leaves out the ends of transactions that have not begun, and sessions without a statement.
 fn without_idle_lines<'a>(lines: &[&'a str]) -> Vec<&'a str> {
-    let (mut kept, mut open, mut session) = (Vec::<&str>::new(), Vec::new(), "");
+    let mut kept = Vec::<&str>::new();
+    let mut open = Vec::new();
+    let mut session = "";
     for &line in lines {
         if line.starts_with("-- session:") {
             session = line;

@@ -47,11 +47,13 @@ impl Tikv {
             _ => everything(),
         };
         let is_captured = |key: &Key| {
-            let (encoded, is_index) = (encode(key), key.get(9..11) == Some(b"_i"));
+            let encoded = encode(key);
+            let is_index = key.get(9..11) == Some(b"_i");
             !is_index && ranges.iter().any(|range| range.start <= encoded && encoded < range.end)
         };
         let captured_keys = keys.iter().cloned().zip(0..).filter(|(key, _)| is_captured(key)).collect();
-        let (regions, transactions) = (Regions::new(), Transactions::new());
+        let regions = Regions::new();
+        let transactions = Transactions::new();
         Tikv { regions, transactions, down: BTreeMap::new(), keys, ranges, captured_keys }
     }
 

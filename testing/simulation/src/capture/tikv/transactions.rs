@@ -172,7 +172,8 @@ impl Transactions {
         let locks = self.locks(range).filter(|start_ts| *start_ts <= through);
         let mut locks: Vec<u64> = locks.collect();
         locks.dedup();
-        let (mut any_alive, mut sent) = (false, Vec::new());
+        let mut any_alive = false;
+        let mut sent = Vec::new();
         for start_ts in locks {
             match self.running.get(&start_ts).map(|transaction| transaction.abandoned) {
                 Some(Some(expires)) if expires <= self.now => {
@@ -201,7 +202,8 @@ impl Transactions {
     /// Executes the current phase for the keys of the next region. `None`: the transaction has ended.
     fn advance(&mut self, start_ts: u64, regions: &Regions, rng: &mut SmallRng) -> Option<Sent> {
         let transaction = self.running.get(&start_ts)?;
-        let (phase, mode) = (transaction.phase, transaction.mode);
+        let phase = transaction.phase;
+        let mode = transaction.mode;
         let region = regions.of_key(&encode(&transaction.todo[0]));
         let mut keys = transaction.todo.clone();
         keys.retain(|key| regions.of_key(&encode(key)).id == region.id);
@@ -298,7 +300,8 @@ impl Transactions {
 
     fn commit(&mut self, start_ts: u64, key: &Key, kind: LogType) -> Row {
         let Transaction { commit_ts, writes, .. } = &self.running[&start_ts];
-        let (commit_ts, new) = (*commit_ts, writes[key].clone());
+        let commit_ts = *commit_ts;
+        let new = writes[key].clone();
         let versions = self.keys.get_mut(key).unwrap();
         versions.lock = None;
         let old = versions.last().1;

@@ -33,8 +33,8 @@ pub(super) async fn find_differences(
     context: &Context,
 ) -> Result<Vec<String>, Error> {
     let mut reader = range.open_reader().await?;
-    let (mut progress, mut counts) =
-        (ProgressBar::new(range.range, "comparing all changed rows"), Counts::default());
+    let mut progress = ProgressBar::new(range.range, "comparing all changed rows");
+    let mut counts = Counts::default();
     let mut next_ddl_finder = NextDdlFinder::new(until_next_ddl);
     let position = range.range.after;
     'range: loop {

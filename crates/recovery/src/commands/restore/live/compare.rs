@@ -69,7 +69,8 @@ async fn compare_rows(
     };
     match result {
         Err(error) if !error.is_retryable() => {
-            let (schema, name) = (&table.version.table.schema, &table.version.table.table.name);
+            let schema = &table.version.table.schema;
+            let name = &table.version.table.table.name;
             differences.push(format!("{schema}.{name} cannot be compared: {error}"));
             Ok(())
         }

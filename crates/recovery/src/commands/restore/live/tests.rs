@@ -132,7 +132,8 @@ async fn all_rows_are_compared_with_all_their_states() {
     let update =
         |id, before: &str, after: &str| ChangeKind::Update { before: row(id, before), after: row(id, after) };
     let busy = (0..100).map(|step| update(0, &step.to_string(), &(step + 1).to_string()));
-    let (table, kinds) = (table(true), (1..=ROWS).map(|id| update(id, "old", "new")).chain(busy));
+    let table = table(true);
+    let kinds = (1..=ROWS).map(|id| update(id, "old", "new")).chain(busy);
     let event = transaction(&table, kinds);
     let mut session = Session::open(&destination(&server)).await.unwrap();
     let mut check = AllRows::new(BTreeSet::from(["d.t".to_owned()]));

@@ -122,7 +122,8 @@ async fn load(
             table.save_start(&plan.identity).await?;
         }
         let new_name = |name: &str| settings.range.renames.new_name(name).cloned();
-        let (workers, compares_bytes) = (settings.workers, settings.source_compares_bytes().await?);
+        let workers = settings.workers;
+        let compares_bytes = settings.source_compares_bytes().await?;
         let load =
             Load { backup, form, destination, new_name: &new_name, workers, compares_bytes, omissions };
         lock.keep_lock_during(load.run(&mut table)).await?;

@@ -55,7 +55,8 @@ impl LoadPlan {
         let range = &settings.range;
         match position.kind {
             BackupKind::Directory(dir) => {
-                let (range, time_zone) = (range.clone(), backup.time_zone.clone());
+                let range = range.clone();
+                let time_zone = backup.time_zone.clone();
                 let read = tokio::task::spawn_blocking(move || {
                     SelectedBackup::read(&dir, &range.tables, &time_zone)
                 });
@@ -123,7 +124,9 @@ impl LoadPlan {
         let is_packed = |name: String| name.ends_with(".gz") || name.ends_with(".zst");
         let packed = if files.iter().any(|(_, file)| is_packed(file.name())) { ", compressed" } else { "" };
         let size = format!("{}{packed}", ByteSize(backup.bytes()));
-        let (tables, count, dir) = (self.tables.len(), files.len(), backup.dir.display());
+        let tables = self.tables.len();
+        let count = files.len();
+        let dir = backup.dir.display();
         match self.decision {
             Decision::Load => format!(
                 "loads the full backup {dir} first: {tables} tables, {count} files with rows ({size}). The destination needs about twice the size of \

@@ -29,7 +29,8 @@ struct SourceTable {
 
 impl SourceTable {
     fn new(id: i64, name: &str, has_key: bool) -> Self {
-        let (columns, has_unique) = (3, has_key);
+        let columns = 3;
+        let has_unique = has_key;
         let table = definition(id, name, has_key, has_unique, columns);
         SourceTable { table, has_key, has_unique, columns, rows: Vec::new() }
     }
@@ -194,15 +195,18 @@ impl Source {
 }
 
 fn change_row(source: &mut SourceTable, rng: &mut SmallRng) -> Vec<ChangeKind> {
-    let (key, unique) = (rng.random_range(0..12), rng.random_range(0..15));
+    let key = rng.random_range(0..12);
+    let unique = rng.random_range(0..15);
     let is_used = |value: i64| source.rows.iter().any(|row| row.get(1) == Some(&Some(value)));
     let unique = (!source.has_unique || !is_used(unique)).then_some(unique);
     let mut new_row = vec![Some(key), unique];
     new_row.extend((2..source.columns).map(|_| Some(rng.random_range(0..3))));
     if source.rows.len() > 1 && rng.random_bool(0.2) {
         // Two rows swap their unique values.
-        let (a, b) = (rng.random_range(0..source.rows.len()), rng.random_range(0..source.rows.len()));
-        let (before_a, before_b) = (source.rows[a].clone(), source.rows[b].clone());
+        let a = rng.random_range(0..source.rows.len());
+        let b = rng.random_range(0..source.rows.len());
+        let before_a = source.rows[a].clone();
+        let before_b = source.rows[b].clone();
         if a == b {
             return Vec::new();
         }
@@ -229,7 +233,8 @@ fn change_row(source: &mut SourceTable, rng: &mut SmallRng) -> Vec<ChangeKind> {
             row.push(None);
             row
         };
-        let (before, after) = (without_last(&before), without_last(&source.rows[index]));
+        let before = without_last(&before);
+        let after = without_last(&source.rows[index]);
         return vec![ChangeKind::Update { before, after }];
     }
     let other_row = (!source.rows.is_empty()).then(|| rng.random_range(0..source.rows.len()));

@@ -77,7 +77,8 @@ impl RestoreRow {
     pub(super) fn to_values(&self) -> String {
         let text = |text: &str| format!("'{}'", without_backslashes(text).replace('\'', "''"));
         let number = |ts: Option<CommitTs>| ts.map_or("NULL".to_owned(), |ts| ts.to_string());
-        let (after, first_event) = (number(self.after), number(self.first_event));
+        let after = number(self.after);
+        let first_event = number(self.first_event);
         let gaps: Vec<String> = self.gaps.iter().map(|gap| gap.replace('\n', " ")).collect();
         format!(
             "1, {}, {}, {}, {after}, {first_event}, {}",

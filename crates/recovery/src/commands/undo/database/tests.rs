@@ -129,7 +129,8 @@ fn updated_account(mut plan: UndoPlan) -> i64 {
 #[tokio::test]
 async fn an_undo_resumes_after_a_kill_and_after_a_conflict() {
     let events = events("txn");
-    let (after, through) = (mark("txn", "t006"), mark("txn", "t012"));
+    let after = mark("txn", "t006");
+    let through = mark("txn", "t012");
     let filter = || TableFilter::new(&["bank".into()], &[("churn".into(), "t0".into())], &[], &[]).unwrap();
     let plan = || {
         let scope = UndoScope { filter: filter(), ..scope(after, through) };
@@ -158,7 +159,8 @@ async fn an_undo_resumes_after_a_kill_and_after_a_conflict() {
     let mut another = UndoSettings { selection_text: "another mistake".to_owned(), ..settings.clone() };
     let refused = run(&another, plan()).await.unwrap_err();
     assert!(matches!(cause(&refused), UndoError::OtherUndo { .. }), "{refused}");
-    (another.restart, another.dry_run) = (true, true);
+    another.restart = true;
+    another.dry_run = true;
     let checked = run(&another, plan()).await.unwrap_err();
     assert!(matches!(cause(&checked), UndoError::RowChanged { .. }), "{checked}");
 
@@ -204,7 +206,8 @@ async fn an_undo_resumes_after_a_kill_and_after_a_conflict() {
     // A second run finds only the row that is left.
     let again = run(&settings, plan()).await.unwrap();
     assert_eq!(again.outcome(), "0 rows came back, 1 are left");
-    (settings.skip_conflicts, settings.restart) = (false, true);
+    settings.skip_conflicts = false;
+    settings.restart = true;
     let again = run(&settings, plan()).await.unwrap_err();
     assert!(matches!(cause(&again), UndoError::RowChanged { .. }), "{again}");
 }
@@ -212,7 +215,8 @@ async fn an_undo_resumes_after_a_kill_and_after_a_conflict() {
 #[tokio::test]
 async fn in_tidb_an_undo_names_the_command_that_takes_it_back() {
     let events = events("seed");
-    let (after, through) = (mark("seed", "before_delete"), mark("seed", "before_drop"));
+    let after = mark("seed", "before_delete");
+    let through = mark("seed", "before_drop");
     let server = Mariadb::start_with(&["--version=8.0.11-TiDB-v8.5.3"]).unwrap();
     fill(&server, &events, through).await;
     let plan = undo_of(&events, scope(after, through), through, MemoryLimits::default());
@@ -235,7 +239,8 @@ async fn in_tidb_an_undo_names_the_command_that_takes_it_back() {
 #[test]
 fn only_the_changes_of_the_named_undo_are_taken_back() {
     let mut events = events("txn");
-    let (after, through) = (mark("txn", "t006"), mark("txn", "t012"));
+    let after = mark("txn", "t006");
+    let through = mark("txn", "t012");
     let table = TableBuilder::new(TableId(1 << 40), UNDO.name, SchemaVersion(1))
         .column("id", ColumnType::varchar(64))
         .primary_key(&["id"])
@@ -262,7 +267,8 @@ fn only_the_changes_of_the_named_undo_are_taken_back() {
 
 #[test]
 fn a_dropped_table_does_not_matter_if_the_undo_did_not_change_it() {
-    let (after, end) = (mark("seed", "full_backup"), mark("seed", "end"));
+    let after = mark("seed", "full_backup");
+    let end = mark("seed", "end");
     let scope = UndoScope { undo_id: Some("undo-1".to_owned()), ..scope(after, end) };
     let plan = undo_of(&events("seed"), scope, end, MemoryLimits::default());
     assert!(plan.report().is_complete(), "{}", plan.report());

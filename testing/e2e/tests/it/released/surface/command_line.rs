@@ -29,7 +29,8 @@ const COMMON_FLAGS: [&str; 4] = ["-config", "-config-check", "-dump-config", "-V
 /// current.
 fn reference() -> Vec<(String, Vec<String>)> {
     let text = fs::read_to_string(testdata_dir().join("../docs/configuration.md")).unwrap();
-    let (mut name, mut rows) = (String::new(), Vec::new());
+    let mut name = String::new();
+    let mut rows = Vec::new();
     for line in text.lines() {
         if let Some(heading) = line.strip_prefix("## ") {
             heading.clone_into(&mut name);

@@ -34,11 +34,13 @@ const KEY: (&str, &str) = ("BINLOG_SECRET_KEY", "000102030405060708090a0b0c0d0e0
 
 #[test]
 fn accounts_come_from_variables() {
-    let (server, folder) = (Mariadb::start().unwrap(), Folder::new());
+    let server = Mariadb::start().unwrap();
+    let folder = Folder::new();
     let account =
         "CREATE USER anna@'127.0.0.1' IDENTIFIED BY 'secret'; GRANT ALL ON *.* TO anna@'127.0.0.1';";
     server.sql(&format!("{account} CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY)")).unwrap();
-    let (url, port) = (server.url().replace("root", "anna"), server.port().to_string());
+    let url = server.url().replace("root", "anna");
+    let port = server.port().to_string();
     let actions = ["actions", "-into", &url];
     run_with(&[("Reparo_DEST_DB_PASSWORD", "secret")], "reparo", &actions).unwrap();
     assert!(run_with(&[], "reparo", &actions).unwrap_err().contains("Access denied"));
@@ -55,7 +57,8 @@ fn accounts_come_from_variables() {
         server.sql("DROP DATABASE IF EXISTS tidb_binlog").unwrap();
         let own = Folder::new();
         fs::write(own.path("drainer.toml"), config).unwrap();
-        let (config, cluster) = (own.path("drainer.toml"), folder.path("cluster"));
+        let config = own.path("drainer.toml");
+        let cluster = folder.path("cluster");
         let flags =
             ["-addr=127.0.0.1:0", "-node-id", password.0, "-cluster-dir", &cluster, "-config", &config];
         let variables =
@@ -69,8 +72,10 @@ fn accounts_come_from_variables() {
 
 #[test]
 fn the_brokers_come_from_a_variable() {
-    let (folder, broker) = (Folder::new(), format!("127.0.0.1:{}", free_port()));
-    let (_pumps, cluster) = (start_pumps(folder.root(), 1), folder.path("cluster"));
+    let folder = Folder::new();
+    let broker = format!("127.0.0.1:{}", free_port());
+    let _pumps = start_pumps(folder.root(), 1);
+    let cluster = folder.path("cluster");
     let flags = ["-addr=127.0.0.1:0", "-dest-db-type=kafka", "-cluster-dir", &cluster];
     let mut drainer =
         Process::start_with_env(program("drainer"), flags, &[("KAFKA_ADDRS", &broker)]).unwrap();
@@ -79,7 +84,8 @@ fn the_brokers_come_from_a_variable() {
 
 #[test]
 fn the_bucket_and_the_time_zone_come_from_variables() {
-    let (folder, bucket) = (Folder::of_all_releases("cluster-ddl").next().unwrap(), S3Server::start());
+    let folder = Folder::of_all_releases("cluster-ddl").next().unwrap();
+    let bucket = S3Server::start();
     copy_dir(folder.path("bucket"), bucket.dir());
     let url = bucket.url("archive");
     let (plain_url, options) = url.split_once("?credentials-file=").unwrap();

@@ -43,7 +43,8 @@ fn assert_kept(name: &str, facts: &Facts) {
 /// Like [`assert_kept`], for facts that appear only when a program has worked for a while.
 #[track_caller]
 fn assert_kept_soon(name: &str, observe: impl Fn() -> Facts) {
-    let (wanted, mut seen) = (frozen(name), Facts::new());
+    let wanted = frozen(name);
+    let mut seen = Facts::new();
     wait_until(PATIENCE / 2, || {
         seen.extend(observe());
         seen.is_superset(&wanted)

@@ -41,9 +41,13 @@ struct Site {
 
 impl Site {
     async fn start() -> Self {
-        let (system, folder, bucket) = (System::start("seed", 0).unwrap(), Folder::new(), S3Server::start());
-        let (replica, broker) = (Mariadb::start().unwrap(), KafkaBroker::start(&[]).unwrap());
-        let (captured, pd) = (FakeCluster::with_one_region().unwrap(), system.cluster.url());
+        let system = System::start("seed", 0).unwrap();
+        let folder = Folder::new();
+        let bucket = S3Server::start();
+        let replica = Mariadb::start().unwrap();
+        let broker = KafkaBroker::start(&[]).unwrap();
+        let captured = FakeCluster::with_one_region().unwrap();
+        let pd = system.cluster.url();
         let start = |name: &'static str, words: &[&str], ready: &str| {
             let port = free_port();
             let address = format!("-addr=127.0.0.1:{port}");
@@ -67,7 +71,8 @@ impl Site {
         let capture = start("capture", &["pump", "-capture", "-pd-urls", &captured.url()], "is online");
         let console =
             start("console", &["binlogctl", "console", "-from", &pd.replace("http", "pd")], "?token=");
-        let (topic, port) = (Topic::new(&broker, "seed"), free_port());
+        let topic = Topic::new(&broker, "seed");
+        let port = free_port();
         topic.send(&fixtures::kafka_messages("seed/messages").unwrap());
         let file = Destination::File(folder.root().join("arbiter.db"));
         let mut arbiter = file.start_arbiter(&topic, &[&format!("-addr=127.0.0.1:{port}")]);
@@ -83,7 +88,8 @@ impl Site {
     /// Returns the body, and the status with the content type.
     fn request(&self, node: &str, method: &str, path: &str) -> (String, String) {
         let (_, port, _) = self.nodes.iter().find(|(name, ..)| *name == node).unwrap();
-        let (url, cookies) = (format!("http://127.0.0.1:{port}{path}"), self.folder.path("cookies"));
+        let url = format!("http://127.0.0.1:{port}{path}");
+        let cookies = self.folder.path("cookies");
         let mut curl = Command::new("curl");
         curl.args(["-sS", "--noproxy", "*", "-X", method, "-b", &cookies, "-c", &cookies, &url]);
         let (answer, _) =

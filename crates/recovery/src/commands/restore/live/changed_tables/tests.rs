@@ -152,8 +152,8 @@ fn an_online_schema_change_is_restored_with_its_passing_names() {
 #[test]
 fn a_rename_between_a_restored_and_a_live_table_is_refused() {
     let rename = SchemaChange::RenameTable { before: table("lost", "t", 1), after: table("live", "t", 1) };
-    let (changed, cluster) =
-        (changed(&[], vec![rename]), cluster(&[table("lost", "t", 11), table("live", "t", 1)]));
+    let changed = changed(&[], vec![rename]);
+    let cluster = cluster(&[table("lost", "t", 11), table("live", "t", 1)]);
     let error = changed.check_ddls(&select(&changed, &cluster).restored, &cluster).unwrap_err();
     assert!(error.to_string().contains("lost.t, live.t"), "{error}");
 }

@@ -56,7 +56,8 @@ impl Shop {
             .into_iter()
             .map(|(before, after)| ChangeKind::Update { before: self.row(before), after: self.row(after) });
         let changes = kinds.map(|kind| RowChange { table: self.table.clone(), kind }).collect();
-        let (start_ts, commit_ts) = (StartTs::new(ts - 1), CommitTs::new(ts));
+        let start_ts = StartTs::new(ts - 1);
+        let commit_ts = CommitTs::new(ts);
         self.events.push(Event::Transaction(Transaction {
             start_ts,
             commit_ts,
@@ -69,7 +70,8 @@ impl Shop {
     fn plan(&self, options: UndoOptions, earlier_runs: Vec<String>, max_bytes: usize) -> UndoPlan {
         let scope = || scope(CommitTs::ZERO, CommitTs::new(10));
         let mut builder = UndoBuilder::new(scope(), MemoryLimits { max_bytes, ..MemoryLimits::default() });
-        (builder.rules.options, builder.selector.unseen_runs) = (options, earlier_runs);
+        builder.rules.options = options;
+        builder.selector.unseen_runs = earlier_runs;
         if options.with_dependents {
             let mut search = DependentSearch::new(Selector::new(scope(), &[]), options.by_column, usize::MAX);
             self.events.iter().for_each(|event| search.add_event(event).unwrap());
@@ -190,7 +192,8 @@ fn the_report_names_what_depends_on_the_mistake() {
     shop.commit([([1, 0, 9, 2], [1, 0, 8, 3])]);
     shop.commit([([2, 0, 9, 2], [2, 5, 9, 3])]);
     let report = |options| shop.plan(options, Vec::new(), usize::MAX).report().to_string();
-    let (whole, by_column) = (report(UndoOptions::default()), report(BY_COLUMN));
+    let whole = report(UndoOptions::default());
+    let by_column = report(BY_COLUMN);
     assert!(
         whole.contains("in 1 of these rows, only other columns have changed since; -by-column"),
         "{whole}"

@@ -17,14 +17,16 @@ fn deleted_log() -> UndoPlan {
 async fn proxy_that_loses_an_answer(server: &SqlServer, number: u32) -> u16 {
     const COMMIT: &[u8] = b"\x07\0\0\0\x03COMMIT";
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (port, server_port) = (listener.local_addr().unwrap().port(), server.port());
+    let port = listener.local_addr().unwrap().port();
+    let server_port = server.port();
     tokio::spawn(async move {
         let commits = Arc::new(AtomicU32::new(0));
         while let Ok((mut client, _)) = listener.accept().await {
             let mut server = TcpStream::connect(("127.0.0.1", server_port)).await.unwrap();
             let commits = Arc::clone(&commits);
             tokio::spawn(async move {
-                let (mut request, mut answer) = (vec![0; 1 << 16], vec![0; 1 << 16]);
+                let mut request = vec![0; 1 << 16];
+                let mut answer = vec![0; 1 << 16];
                 loop {
                     tokio::select! {
                         read = client.read(&mut request) => {
@@ -56,7 +58,8 @@ async fn a_lost_answer_to_commit_repeats_nothing() {
         // The first COMMIT is that of the undo's start.
         let port = proxy_that_loses_an_answer(&server, 2).await;
         let mut settings = settings(&server);
-        (settings.batch_rows, settings.selection_text) = (batch_rows, format!("mistake {round}"));
+        settings.batch_rows = batch_rows;
+        settings.selection_text = format!("mistake {round}");
         let Some(Destination::MySql(destination)) = &mut settings.database else { panic!("a server") };
         destination.port = port;
         let report = run(&settings, deleted_log()).await.unwrap();
@@ -146,7 +149,8 @@ async fn without_locks_only_one_of_two_equal_undos_changes_rows() {
     let server = server(|_| None);
     let settings = settings(&server);
     let connect = async || UndoTable::connect(settings.database.as_ref().unwrap()).await.unwrap();
-    let (mut first_table, mut second_table) = (connect().await, connect().await);
+    let mut first_table = connect().await;
+    let mut second_table = connect().await;
     first_table.create_and_lock().await.unwrap();
     let undo = |id: &str| UndoProgress {
         id: id.to_owned(),
@@ -155,7 +159,9 @@ async fn without_locks_only_one_of_two_equal_undos_changes_rows() {
         ..UndoProgress::default()
     };
     let after = |undo: &UndoProgress, done| UndoProgress { done, ..undo.clone() };
-    let (first, mut second, third) = (undo("first"), undo("second"), undo("third"));
+    let first = undo("first");
+    let mut second = undo("second");
+    let third = undo("third");
     first_table.save_start(&first, None, false).await.unwrap();
     // The second undo starts before the first one has changed anything.
     second_table.save_start(&second, None, false).await.unwrap();

@@ -17,7 +17,9 @@ fn collect_changes(server: &SqlServer) {
              SELECT NULL, id, done_changes, {old}, {new} FROM {SCHEMA}.undo ORDER BY state = 'abandoned', done_changes DESC LIMIT 1;"
         )
     };
-    let (old, new, none) = ("OLD.id, OLD.email", "NEW.id, NEW.email", "NULL, NULL");
+    let old = "OLD.id, OLD.email";
+    let new = "NEW.id, NEW.email";
+    let none = "NULL, NULL";
     let sql = format!(
         "CREATE TABLE shop.changes (position INT AUTO_INCREMENT PRIMARY KEY, undo_id VARCHAR(64), done INT, \
          old_id INT, old_email VARCHAR(50), new_id INT, new_email VARCHAR(50)); {}{}{}",
@@ -36,7 +38,8 @@ fn binlogs(server: &SqlServer) -> (String, Vec<Event>) {
         .build();
     let undo_table = TableRef { schema: SCHEMA.into(), table: Arc::new(undo_table) };
     let users = table(1, "users", true);
-    let (mut id, mut parts) = (String::new(), Vec::<(String, Vec<RowChange>)>::new());
+    let mut id = String::new();
+    let mut parts = Vec::<(String, Vec<RowChange>)>::new();
     let changes =
         "SELECT undo_id, done, old_id, old_email, new_id, new_email FROM shop.changes ORDER BY position";
     for line in server.sql(changes).unwrap().lines() {
